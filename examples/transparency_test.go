@@ -36,7 +36,7 @@ func TestTransparencyLogOfGoSum(t *testing.T) {
 	testcluster.Await(t, func() error { return program.Run("status", "--dir", "log").Check(4, "lying") })
 
 	nodes.Kill(0, 1, 2, 3)
-	program.Expect(0, "", append([]string{"restore", "monday", "--dir", "restored", "--operator", "log/operator"}, testcluster.AddressFlags(t, "--node", 4)...)...)
+	program.Expect(0, "", append([]string{"restore", "monday", "--spare-keys", "--dir", "restored", "--operator", "log/operator"}, testcluster.AddressFlags(t, "--node", 4)...)...)
 	testcluster.Attach(t, filepath.Join(work, "restored")).StartAll(binary)
 	audit.Expect(1, "has forked: it has", "restored", "late")
 	audit.Stdin("another record\n"+string(text)).Expect(0, fmt.Sprint(len(lines)+1, " records"), "restored", "early")

@@ -15,14 +15,14 @@ import (
 // NewCluster describes the cluster that [Recover] or [Restore] creates. It has a new
 // identity and new node keys, so it refuses the old cluster's nodes. Its operators,
 // threshold, settings and clients are those of the recovered state. Clients keep their keys
-// and follow to it, and each also gets a new directory with a second key. If writes may be lost,
-// all logins end. The fields are:
+// and follow to it. If writes may be lost, all logins end. The fields are:
 //
 //	Dir       string                // to create, laid out as by CreateCluster; working copies are kept next to it
 //	DryRun    bool                  // only check and report the state
 //	ListContents bool               // also report its keyspaces and tables, which reads it once more
 //	Operator  string                // directory with an operator key of the old cluster; the revocations and members that it records apply
 //	Rehearsal bool                  // no client follows to the new cluster
+//	SpareKeys bool                  // each client also gets a new directory with a second key
 //	Nodes     []client.GenesisNode  // address, zone and organisation of each new node; nil keeps the old ones. An old address keeps its labels and restrictions
 //	Ineligible []string             // addresses of further new nodes that may not join group 0
 //	Eligible  []string              // addresses of old hosts that were kept out of group 0, and may now join it
@@ -41,7 +41,7 @@ import (
 //
 // If the operators' threshold is above 1, call once with Propose, have them run
 // `tagma proposal sign`, and call again with Proposals. Neither call needs an operator's key. With
-// Parts, the first call does not create Dir, and clients get no second key. For the second,
+// Parts, the first call does not create Dir, and SpareKeys has no effect. For the second,
 // Dir is the one from the first call or a node's from `tagma keygen`. A dry run without Dir
 // keeps its working copies next to the source.
 type NewCluster = recovery.NewCluster

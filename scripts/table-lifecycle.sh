@@ -51,7 +51,7 @@ same_dump "$work/old"
 "$tagma" backup "$work/backup" --dir "$work/old"
 stop
 
-"$tagma" restore "$work/backup" --dir "$work/new" --operator "$work/old/operator" >>"$work/log"
+"$tagma" restore "$work/backup" --spare-keys --dir "$work/new" --operator "$work/old/operator" >>"$work/log"
 for node in "$work"/new/node-?; do # the restore leaves out the convicted host
   lie=()
   [[ $node != */node-2 ]] || lie=(--byzantine lie)

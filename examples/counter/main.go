@@ -59,9 +59,9 @@ func main() {
 	case len(args) == 3 && args[0] == "backup":
 		must(node.WriteBackup(counter{}, args[1], args[2]))
 	case len(args) == 4 && args[0] == "restore":
-		must(node.Restore(counter{}, args[3], node.NewCluster{Dir: args[1], Operator: args[2]}))
+		must(node.Restore(counter{}, args[3], node.NewCluster{Dir: args[1], Operator: args[2], SpareKeys: true}))
 	case len(args) >= 4 && args[0] == "recover":
-		if !must(node.Recover(counter{}, args[3:], node.NewCluster{Dir: args[1], Operator: args[2]})).Complete() {
+		if !must(node.Recover(counter{}, args[3:], node.NewCluster{Dir: args[1], Operator: args[2], SpareKeys: true})).Complete() {
 			log.Print("warning: acknowledged additions may be lost")
 		}
 	default:

@@ -60,7 +60,7 @@ of one group. That needs the program which runs the node.`,
   tagma backup s3://backups/shop --incremental --encrypt-to age1... --dir shop
   tagma backup shop/node-2 backup-tuesday
   tagma verify backup-monday
-  tagma restore backup-monday --dir shop2 --operator shop/operator --no-spare-keys`,
+  tagma restore backup-monday --dir shop2 --operator shop/operator`,
 		Args: args(1, 2, "a directory to create, optionally after that of a stopped node"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			to := args[len(args)-1]
@@ -185,7 +185,7 @@ func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster, ancho
 		return err
 	}
 	to.Anchor, to.Identities = anchor, identities
-	s, err := node.RestoreContext(r.Context(ctx), a.machine, r.From[0], to)
+	s, err := node.RestoreContext(ctx, a.machine, r.From[0], to)
 	if err != nil {
 		return founding.AsUsage(err)
 	}

@@ -38,7 +38,7 @@ func TestBackup(t *testing.T) {
 	c.ok("", "verify", to)
 	c.stop()
 	old := c.dir
-	if a := c.run("", "restore", to, "--dir", next, "--operator", filepath.Join(old, "operator")); a.code != exitDone {
+	if a := c.run("", "restore", to, "--spare-keys", "--dir", next, "--operator", filepath.Join(old, "operator")); a.code != exitDone {
 		t.Fatalf("restore: %+v", a)
 	}
 	c.dir = next

@@ -44,7 +44,7 @@ func TestTwoCorruptWALs(t *testing.T) {
 		t.Fatal(err)
 	}
 	next := filepath.Join(t.TempDir(), "next")
-	recovery := []string{"recover", "quorum", "--dir", next, "--yes"}
+	recovery := []string{"recover", "quorum", "--spare-keys", "--dir", next, "--yes"}
 	var nodes [4]*testcluster.Process
 	files := map[int]string{}
 	for id := range nodes {

@@ -108,7 +108,7 @@ func (c digitsCluster) backUp() string {
 func (c *digitsCluster) restore(m digits, backup string) {
 	c.StopAll()
 	restored := filepath.Join(c.t.TempDir(), "restored")
-	expectOf(c.t, m, exitDone, "", "restore", backup, "--operator", filepath.Join(c.Dir, "operator"), "--dir", restored)
+	expectOf(c.t, m, exitDone, "", "restore", backup, "--operator", filepath.Join(c.Dir, "operator"), "--spare-keys", "--dir", restored)
 	c.Dir = restored
 	for id := range c.Genesis.Nodes {
 		c.Start(id, node.Options{Machine: m})
@@ -204,7 +204,7 @@ func TestRecoveryFromBothSidesOfAMachineUpgrade(t *testing.T) {
 	for _, from := range [][2]string{{before, after}, {after, before}} {
 		c.Dir = filepath.Join(t.TempDir(), "recovered")
 		expectOf(t, digits{1, 2}, exitDone, "", "recover", "quorum", "--from", filepath.Join(from[0], "node-0"), "--from", filepath.Join(from[1], "node-4"),
-			"--operator", filepath.Join(after, "operator"), "--dir", c.Dir, "--yes")
+			"--operator", filepath.Join(after, "operator"), "--spare-keys", "--dir", c.Dir, "--yes")
 		for id := range g.Nodes {
 			c.Start(id, node.Options{Machine: digits{2, 2}}) // it refuses a group at version 1
 		}

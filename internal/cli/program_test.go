@@ -282,7 +282,7 @@ func TestRestoreNeedsTheProgramsMachine(t *testing.T) {
 	expectOf(t, tokens{}, exitDone, "a quorum signed it", "verify", backup)
 	expectOf(t, tokens{}, exitDone, "a quorum signed it", "backup", c.NodeDir(0), backup+"-stopped")
 
-	restore := []string{"restore", backup, "--operator", filepath.Join(c.Dir, "operator"), "--dir", restored}
+	restore := []string{"restore", backup, "--operator", filepath.Join(c.Dir, "operator"), "--spare-keys", "--dir", restored}
 	expectOf(t, nil, exitFailed, `the state machine "tokens", whose versions only its own program`, restore...)
 	expectOf(t, tallyMarks{}, exitFailed, "wrong state machine", restore...)
 	expectOf(t, nil, exitFailed, "whose versions only its own program", slices.Concat(restore[:1], []string{backup + "-stopped"}, restore[2:])...)

@@ -41,7 +41,7 @@ func TestRecoverQuorum(t *testing.T) {
 		t.Errorf("of one node: %+v", a)
 	}
 	next := filepath.Join(t.TempDir(), "next")
-	a := c.run("", "recover", "quorum", "--from", folder(1), "--from", folder(3), "--dir", next, "--yes")
+	a := c.run("", "recover", "quorum", "--from", folder(1), "--from", folder(3), "--spare-keys", "--dir", next, "--yes")
 	if a.code != exitDone || a.errors != "" || !strings.Contains(a.out, "every acknowledged write is in it") {
 		t.Fatalf("recover: %+v", a)
 	}

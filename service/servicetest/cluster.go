@@ -133,7 +133,8 @@ func (c *Cluster) Restore(backup string, m machine.Machine) *Cluster {
 	c.t.Helper()
 	c.stopAll()
 	restored := newCluster(c.t)
-	_, err := node.RestoreContext(c.t.Context(), m, backup, node.NewCluster{Dir: restored.dir, Operator: c.operator().Dir, Nodes: reserveAddresses(c.t)})
+	to := node.NewCluster{Dir: restored.dir, Operator: c.operator().Dir, Nodes: reserveAddresses(c.t), SpareKeys: true} // for Client
+	_, err := node.RestoreContext(c.t.Context(), m, backup, to)
 	c.must("restore the backup", err)
 	restored.startAll(m)
 	return restored

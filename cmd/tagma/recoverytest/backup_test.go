@@ -77,7 +77,7 @@ func TestBackupUnderLoadDuringRebalancing(t *testing.T) {
 	c.exits(1, "tagma backup BACKUP-DIR", "backup old/node-0 part")
 	c.exits(1, "no new cluster is needed", "recover quorum --from old/node-0 --from old/node-1 --from old/node-2 --from old/node-3 --from old/node-4")
 
-	c.tagma("restore monday --dir new --operator old/operator --bump-revision 0")
+	c.tagma("restore monday --spare-keys --dir new --operator old/operator --bump-revision 0")
 	c.start("new/node-*")
 	x, current = c.client("new"), c.follow("new")
 	for i := range before {
@@ -137,7 +137,7 @@ func TestVerifyAndRestoreOnOtherNodes(t *testing.T) {
 		c.check(os.WriteFile(c.path("bad/manifest"), codec.Encode(&m), 0o644))
 		c.exits(4, reason, "verify bad")
 	}
-	line := "restore monday --dir new --operator old/operator"
+	line := "restore monday --spare-keys --dir new --operator old/operator"
 	for range 3 {
 		line += " --node " + testport.Address(t)
 	}

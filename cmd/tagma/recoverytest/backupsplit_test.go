@@ -86,7 +86,7 @@ func TestBackupInTheMiddleOfASplit(t *testing.T) {
 	c.requireTable(x, "orders", false) // through a client that knows of the split
 
 	c.stop("old/node-*")
-	c.tagma("restore " + first + " --dir new --operator old/operator")
+	c.tagma("restore " + first + " --spare-keys --dir new --operator old/operator")
 	c.start("new/node-*")
 	x = c.client("new")
 	c.requireTable(x, "orders", false)

@@ -82,7 +82,7 @@ func TestApplicationsFollowARestore(t *testing.T) {
 	c.tagma("client revoke client-1")
 	c.stop("old/node-*")
 
-	c.exits(0, "the 2 kept client keys", "restore monday --dir new --operator old/operator")
+	c.exits(0, "the 2 kept client keys", "restore monday --spare-keys --dir new --operator old/operator")
 	c.start("new/node-*")
 	if err := <-watched; !errors.Is(err, client.ErrRolledBack) {
 		t.Errorf("a watch that has seen a lost write got %v", err)
@@ -114,7 +114,7 @@ func TestWatchesSurviveACompleteRecovery(t *testing.T) {
 	watched := c.watch(x, "shop")
 	c.check(errors.Join(c.increment(x, "shop"), <-watched))
 	c.stop("old/node-*")
-	c.tagma("recover quorum --from old/node-1 --from old/node-3 --dir new --yes")
+	c.tagma("recover quorum --from old/node-1 --from old/node-3 --spare-keys --dir new --yes")
 	c.start("new/node-*")
 	c.check(errors.Join(c.increment(c.client("new"), "shop"), <-watched))
 	c.requireCounter(x, "shop", 2, 2)
@@ -139,7 +139,7 @@ func TestTooFewOperatorsCannotRedirect(t *testing.T) {
 		c.requireStays(c.client("old/client-1"), reason)
 		c.stop("by-" + dir + "/node-*")
 	}
-	c.exits(0, "threshold returns from 2 to 1", "restore monday --dir new --propose restore.txt --operator old/operator-1")
+	c.exits(0, "threshold returns from 2 to 1", "restore monday --spare-keys --dir new --propose restore.txt --operator old/operator-1")
 	c.tagma("proposal sign restore.txt --dir old/operator-1")
 	c.tagma("proposal sign restore.txt --dir old/operator-2")
 	c.exits(1, "not the proposal of a rehearsal", "restore monday --dir new --proposal restore.txt --rehearsal")
@@ -196,7 +196,7 @@ func TestClientsFollowSeveralRestoresAndNeverReturn(t *testing.T) {
 		c.check(c.increment(x, client.DefaultKeyspace))
 		c.tagma("backup " + from + ".backup --dir " + from)
 		c.stop(from + "/node-*")
-		c.tagma("restore " + from + ".backup --dir " + to + " --operator " + from + "/operator")
+		c.tagma("restore " + from + ".backup --spare-keys --dir " + to + " --operator " + from + "/operator")
 		c.start(to + "/node-*")
 		c.requireCounter(x, client.DefaultKeyspace, int64(i+1), int64(i+1))
 		from = to
@@ -218,7 +218,7 @@ func TestRightsWithdrawnAfterABackupStayWithdrawn(t *testing.T) {
 	c.tagma("put greeting hello")
 	c.tagma("backup monday")
 	c.tagma("client add billing/public.txt --read-only")
-	c.tagma("restore monday --dir new --operator old/operator")
+	c.tagma("restore monday --spare-keys --dir new --operator old/operator")
 	key, err := files.ReadKey(c.path("billing/" + files.KeyFile))
 	c.check(err)
 	f, err := files.Founding(c.genesis("new/operator"))

@@ -119,7 +119,7 @@ func TestBackupAndRestoreUnderAdversity(t *testing.T) {
 	c.stop("old/node-*")
 	c.disk.full.Store(false)
 	c.failsToWrite("verify try-2")
-	c.interruptRestores("restore try-2 --dir new ")
+	c.interruptRestores("restore try-2 --spare-keys --dir new ")
 	c.start("new/node-*")
 	c.requireCounter(c.client("new"), "shop", 1, 1)
 }

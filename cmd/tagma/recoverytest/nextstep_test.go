@@ -64,9 +64,10 @@ func TestRestoreWithoutSpareKeys(t *testing.T) {
 	c.tagma("put greeting hello")
 	c.tagma("backup monday")
 	c.stop("old/node-*")
-	const restore = "restore monday --no-spare-keys "
+	const restore = "restore monday "
 	c.exits(0, "(new key, in trial/client)", restore+"--rehearsal --operator old/operator --dir trial")
 	c.exits(0, "status --dir alone", restore+"--operator old/operator --dir alone")
+	c.tagma(restore + "--operator old/operator --dir scripted --no-spare-keys")
 	c.tagma(restore + "--operator old/operator --dir new --propose new.txt")
 	c.tagma("proposal sign new.txt --dir old/operator")
 	c.exits(0, "the directory of an operator or a client of the old cluster", restore+"--dir new --proposal new.txt")
@@ -83,7 +84,7 @@ func TestSpareKeysAreListedAndRevoked(t *testing.T) {
 	c.tagma("put greeting hello")
 	c.tagma("client add --out billing")
 	c.stop("old/node-*")
-	output := c.exits(0, "created cluster", "recover quorum --from old/node-1 --from old/node-3 --dir old-recovered --yes")
+	output := c.exits(0, "created cluster", "recover quorum --from old/node-1 --from old/node-3 --spare-keys --dir old-recovered --yes")
 	spare := regexp.MustCompile(`(\w+)  client "billing".* \(new key, in old-recovered/client-billing\)`).FindStringSubmatch(output)
 	kept := regexp.MustCompile(`client "billing".* \(kept key\)`)
 	if spare == nil || !kept.MatchString(output) || strings.Contains(output, "applications use") {

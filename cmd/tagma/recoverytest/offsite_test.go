@@ -61,7 +61,7 @@ func TestEncryptedSeriesInABucket(t *testing.T) {
 	o.tagma("backup prune --damaged " + seriesURL)
 	o.exits(0, "the recipients have changed", o.addBackup()+" --encrypt-to "+o.newIdentity("second.key"))
 	o.stop("old/node-*")
-	o.tagma("restore " + seriesURL + " --dir new --operator old/operator --identity second.key")
+	o.tagma("restore " + seriesURL + " --spare-keys --dir new --operator old/operator --identity second.key")
 	o.start("new/node-*")
 	o.requireValues(o.client("new").Keyspace(inSecond), values)
 	o.tagma(o.addBackup()) // the old directory follows, and the new cluster continues the series
@@ -120,7 +120,7 @@ func TestEveryKindOfBackupInEveryPlace(t *testing.T) {
 	o.stop("old/node-*")
 	for i, p := range places {
 		o.tagma("backup old/node-0 " + p.prefix + "stopped" + p.encrypt)
-		o.tagma(fmt.Sprint("restore ", p.prefix, "stopped --operator old/operator --dir new", i, p.identity))
+		o.tagma(fmt.Sprint("restore ", p.prefix, "stopped --operator old/operator --spare-keys --dir new", i, p.identity))
 	}
 	o.start("new1/node-*")
 	o.requireCounter(o.client("new1"), "default", written, written)

@@ -178,7 +178,7 @@ func TestLossyRecoveriesNameTransactionsInDoubt(t *testing.T) {
 	}
 
 	c.stop("old/node-*")
-	requireRisk(c.exits(0, listed, "recover quorum --from old/node-2 --from old/node-3 --dir new --yes"))
+	requireRisk(c.exits(0, listed, "recover quorum --from old/node-2 --from old/node-3 --spare-keys --dir new --yes"))
 	plan := c.exits(0, "group 1 has too few survivors", "recover --timeout 1s --destroyed 2,3,4,5,6")
 	dryRun := c.exits(0, "dry run", c.printedCommand(plan))
 	c.exits(0, listed, c.printedCommand(dryRun)) // group 1 starts empty

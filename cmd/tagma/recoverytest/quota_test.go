@@ -49,7 +49,7 @@ func TestQuotaOfATableOutlivesItsCluster(t *testing.T) {
 
 	c.tagma("backup monday")
 	c.stop("old/node-*")
-	line := "restore monday --dir new --operator old/operator"
+	line := "restore monday --spare-keys --dir new --operator old/operator"
 	for range 4 {
 		line += " --node " + testport.Address(t)
 	}

@@ -123,7 +123,7 @@ func TestRecoverQuorumDuringAMove(t *testing.T) {
 	c.exits(1, "while no data moves", "recover quorum --from old/node-0 --from old/node-1 --rehearsal")
 	c.exits(0, "revisions continue after", "recover quorum --from old/node-0 --from old/node-1 --rehearsal --accept-empty --dir trial --yes")
 	c.exits(0, "groups [1]", "recover quorum --from old/node-1 --from old/node-2")
-	c.exits(0, "revisions continue after", "recover quorum --from old/node-0 --from old/node-1 --accept-empty --dir half --yes")
+	c.exits(0, "revisions continue after", "recover quorum --from old/node-0 --from old/node-1 --accept-empty --spare-keys --dir half --yes")
 	c.check(errors.Join(os.RemoveAll(c.path("old/node-2")), os.RemoveAll(c.path("old/node-3"))))
 	c.exits(1, "recover quorum --from old/node-0", "recover --yes --timeout 1s")
 	c.exits(0, "every acknowledged write is in it", c.next("root_lost"))

@@ -49,7 +49,7 @@ func TestRevocationsSurviveEveryRestore(t *testing.T) {
 	c.stop("old/node-*")
 	from := "old"
 	for _, to := range []string{"second", "third", "fourth"} {
-		c.exits(0, `of client "client-1", whose access was revoked`, "restore monday --dir "+to+" --operator "+from+"/operator")
+		c.exits(0, `of client "client-1", whose access was revoked`, "restore monday --spare-keys --dir "+to+" --operator "+from+"/operator")
 		c.requireRevocations(to)
 		from = to
 	}
@@ -57,7 +57,7 @@ func TestRevocationsSurviveEveryRestore(t *testing.T) {
 	c.exits(1, `would admit the clients ["client-1"]`, "proposal sign blind.txt --dir old/operator")
 	c.exits(1, `would admit the clients ["client-1"]`, "proposal sign blind.txt --dir fourth/operator")
 	c.exits(1, `would have the operator "operator-1"`, "proposal sign early.txt --dir fourth/operator")
-	c.exits(0, `left out operator \"operator-1\"`, "restore monday --dir signed --propose signed.txt --operator fourth/operator --bump-revision 0 -w json")
+	c.exits(0, `left out operator \"operator-1\"`, "restore monday --spare-keys --dir signed --propose signed.txt --operator fourth/operator --bump-revision 0 -w json")
 	c.tagma("proposal sign signed.txt --dir old/operator")
 	c.exits(0, "all logins end, but users", "restore monday --dir signed --proposal signed.txt -w json")
 	c.requireRevocations("signed")
@@ -83,7 +83,7 @@ func TestBackupOutlivesAllItsOperators(t *testing.T) {
 	c.exits(0, warning, "restore monday --dir proposed --propose restore.txt --operator heir")
 	c.check(os.Rename(c.path("old/operator/key.pem"), c.path("heir/key.pem")))
 	c.exits(1, warning, "restore monday --dir new --operator heir")
-	c.exits(0, warning, "restore monday --dir new --operator heir --accept-operators")
+	c.exits(0, warning, "restore monday --spare-keys --dir new --operator heir --accept-operators")
 	c.exits(0, "was removed, and returns", "proposal show restore.txt --dir heir")
 	c.tagma("proposal sign restore.txt --dir heir")
 	c.tagma("restore monday --dir proposed --proposal restore.txt")
@@ -94,7 +94,7 @@ func TestRestoreHeedsTheRecordsOfOtherClusters(t *testing.T) {
 	c := newCluster(t, 1, func(g *client.Genesis) { g.Operators = make([]string, 2) })
 	c.tagma("put k saved")
 	c.tagma("backup monday")
-	c.tagma("restore monday --dir second --operator old/operator")
+	c.tagma("restore monday --spare-keys --dir second --operator old/operator")
 	c.tagma("client revoke client-1") // without the key that the second cluster has added
 	c.stop("old/node-*")
 	c.start("second/node-*")
@@ -108,7 +108,7 @@ func TestRestoreHeedsTheRecordsOfOtherClusters(t *testing.T) {
 		c.exits(1, lower, "restore "+backup+" --dir third --operator second/operator")
 	}
 	c.exits(0, lower, "restore monday --dir trial --operator second/operator --rehearsal")
-	c.tagma("restore tuesday --dir third --operator old/operator")
+	c.tagma("restore tuesday --spare-keys --dir third --operator old/operator")
 	if len(c.glob("third/client-1")) > 0 {
 		t.Error("a revoked client returns with its second key")
 	}
@@ -149,12 +149,11 @@ func restoreWithUsers(t *testing.T, c *cluster) {
 		}
 	}
 
-	c.exits(2, `with it read access of role "clerk" to "counter", role "clerk" of user "ann", the earlier password of user "bob", user "ann". `, "restore monday --keyspace default")
-	c.exits(2, "access without authentication", "restore open --keyspace default")
-	c.exits(1, "nothing to keep", "restore monday --keyspace default --as copy --keep-access")
+	c.exits(2, `with it read access of role "clerk" to "counter", role "clerk" of user "ann", the earlier password of user "bob", user "ann". `, "restore monday --keyspace default --restore-access")
+	c.exits(2, "access without authentication", "restore open --keyspace default --restore-access")
 	c.tagma("put counter wrong --user root")
-	c.interruptRestoreAt(0, node.KeyspaceRestore{Backup: "open", Keyspace: "default", KeepAccess: true})
-	c.exits(0, `"resumed":true`, "restore open --keyspace default --keep-access -w json")
+	c.interruptRestoreAt(0, node.KeyspaceRestore{Backup: "open", Keyspace: "default"})
+	c.exits(0, `"resumed":true`, "restore open --keyspace default -w json")
 	c.exits(0, "counter\ndefault", "get counter --user root")
 	requireRead("", kv.CodeNoUser)
 	requireRead("bob", kv.CodeDenied)
@@ -162,7 +161,7 @@ func restoreWithUsers(t *testing.T, c *cluster) {
 		t.Errorf("%v is left", left)
 	}
 
-	c.exits(0, `user "ann"`, "restore monday --keyspace default --yes")
+	c.exits(0, `user "ann"`, "restore monday --keyspace default --yes --restore-access")
 	requireRead("ann", kv.CodeNotLoggedIn)
 	_, err = x.Login(t.Context(), "ann", "secret")
 	c.check(err)
@@ -170,7 +169,9 @@ func restoreWithUsers(t *testing.T, c *cluster) {
 
 	c.tagma("keyspace delete default --yes")
 	c.exits(2, `user "ann"`, "restore monday --keyspace default")
-	c.exits(0, `user "ann"`, "restore monday --keyspace default --as copy")
+	c.exits(1, "nothing to keep", "restore monday --keyspace default --keep-access")
+	c.exits(2, `user "ann"`, "restore monday --keyspace default --as copy")
+	c.exits(0, `user "ann"`, "restore monday --keyspace default --as copy --yes")
 	c.exits(0, `user "ann"`, "restore monday --keyspace default --yes")
 }
 

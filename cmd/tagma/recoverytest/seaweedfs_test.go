@@ -137,7 +137,7 @@ func TestRealRecordsThroughSeaweedFS(t *testing.T) {
 	o.requireHidden(append(o.textsOf(lines), "margarethe", "accounting", "packages")...)
 
 	o.stop("old/node-*")
-	restore := "restore " + seriesURL + " --dir new --operator old/operator" + identity
+	restore := "restore " + seriesURL + " --spare-keys --dir new --operator old/operator" + identity
 	o.killAt("GET part", restore)
 	o.server.Intercept(locals3.Flaky(3)) // it makes few requests
 	o.tagma(restore)

@@ -113,7 +113,7 @@ func TestIncrementalBackups(t *testing.T) {
 	c.exits(0, "would delete 000001", "backup prune series --keep 2 --dry-run")
 	c.exits(0, "deleted 000001", "backup prune series --keep 2")
 	c.stop("old/node-*")
-	c.tagma("restore series/" + second.Name + " --dir new --operator old/operator")
+	c.tagma("restore series/" + second.Name + " --spare-keys --dir new --operator old/operator")
 	c.start("new/node-*")
 	x = c.client("new")
 	c.requireValues(x.Keyspace(inSecond), values)

@@ -30,7 +30,7 @@ func TestRecoverQuorumDuringASplit(t *testing.T) {
 	c.tagma("config set shard-bytes 64KiB")
 	testcluster.Until(c, "a split", splitting(c.follow("old")))
 	c.stop("old/node-*")
-	c.exits(0, "every acknowledged write is in it", "recover quorum --from old/node-1 --from old/node-3 --dir new --yes")
+	c.exits(0, "every acknowledged write is in it", "recover quorum --from old/node-1 --from old/node-3 --spare-keys --dir new --yes")
 	c.start("new/node-*")
 	again := splitting(c.follow("new"))
 	testcluster.Until(c, "the split to start again", again)

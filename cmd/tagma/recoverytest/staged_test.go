@@ -184,7 +184,7 @@ func TestStagedRestoreOfATableBesideTransfers(t *testing.T) {
 	b.audit()
 
 	c.stop("old/node-*")
-	c.tagma("restore uploading --dir new --operator old/operator")
+	c.tagma("restore uploading --spare-keys --dir new --operator old/operator")
 	c.start("new/node-*")
 	b.table, err = c.client("new").Table(t.Context(), "bank")
 	if c.check(err); b.audit() != later {
@@ -311,12 +311,12 @@ func TestResumedUploadNeedsNoSpaceForItsPages(t *testing.T) {
 			c.tagma("put k other")
 			c.tagma("backup tuesday")
 			c.tagma("put k later")
-			c.tagma("role add clerk") // with which --keep-access has other pages
+			c.tagma("role add clerk") // with which the present users make other pages
 
 			// The backup has only one page, so the repetition sends none.
-			c.interruptRestore(node.KeyspaceRestore{Backup: "monday", Keyspace: "default", KeepAccess: keepAccess})
+			c.interruptRestore(node.KeyspaceRestore{Backup: "monday", Keyspace: "default", RestoreAccess: !keepAccess})
 			c.fillDisks(c.client("old"), "other")
-			flags := fmt.Sprintf(" --keyspace default --yes --keep-access=%t", keepAccess)
+			flags := fmt.Sprintf(" --keyspace default --yes --restore-access=%t", !keepAccess)
 			c.exits(1, "lack the disk space", "restore tuesday"+flags)
 			c.exits(0, `"resumed":true`, "restore monday -w json"+flags)
 			c.exits(0, "saved", "get k")
@@ -333,8 +333,9 @@ func TestKeptAccessIsStagedBesideAnUnusedDeleteFirstApproval(t *testing.T) {
 	c.tagma("put k later")
 	c.tagma("role add clerk")
 	const line = "restore monday --keyspace default"
-	c.approveRestore(line, "unused.txt")
+	c.approveRestore(line+" --restore-access", "unused.txt")
 	c.tagma("upgrade --yes")
+	c.exits(1, "add --keep-access", line)
 
 	c.interruptRestoreAt(0, node.KeyspaceRestore{Backup: "monday", Keyspace: "default", KeepAccess: true})
 	c.exits(0, "which is unchanged", line+" --keep-access --cancel")

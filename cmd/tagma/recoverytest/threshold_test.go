@@ -51,7 +51,7 @@ func TestRecoveryFollowsTheDirectory(t *testing.T) {
 
 	c.exits(1, "signatures of 2 operators", "restore monday --dir new --operator old/operator-1")
 	c.exits(1, "signatures of 2 operators", "recover quorum --from old/node-1 --dir new --yes")
-	c.tagma("restore monday --dir new --propose restore.txt")
+	c.tagma("restore monday --spare-keys --dir new --propose restore.txt")
 	c.tagma("proposal sign restore.txt --dir old/operator-1")
 	c.exits(1, "1 of the 2", "restore monday --dir new --proposal restore.txt")
 	p, err := admin.ReadProposal(c.path("restore.txt"))

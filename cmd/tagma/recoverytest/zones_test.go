@@ -45,7 +45,7 @@ func TestBackupWithoutAZoneRestoresThePlacement(t *testing.T) {
 	c.stop("old/node-[02356]")
 	c.check(errors.Join(silence[0].Close(), silence[1].Close()))
 
-	line := "restore saved --operator old/operator --dir new"
+	line := "restore saved --operator old/operator --spare-keys --dir new"
 	for _, n := range slices.Backward(old.Nodes) {
 		line += " --node " + n.Address
 	}
@@ -73,7 +73,7 @@ func TestNodesKeepTheGivenOrder(t *testing.T) {
 	c.tagma("keygen operator owner --name owner")
 	c.tagma("keygen client app --name app")
 	address := func(id int) string { return fmt.Sprint("127.0.0.", id+1, ":7400") }
-	restore, assemble := "restore saved --dir new --operator old/operator", "init --dir assembled --group-size 4 --from owner/public.txt app/public.txt"
+	restore, assemble := "restore saved --spare-keys --dir new --operator old/operator", "init --dir assembled --group-size 4 --from owner/public.txt app/public.txt"
 	for id, zone := range "aabbccdd" {
 		c.tagma(fmt.Sprintf("keygen node part-%d --address %s --zone %c", id, address(id), zone))
 		restore += fmt.Sprintf(" --node %s@%c", address(id), zone)

@@ -96,7 +96,7 @@ func (c *varied) recoverAndCheck(from string) []lostEntry {
 	var report struct {
 		Lost []lostEntry `json:"lost_data"`
 	}
-	out := c.cli.Output("recover", "quorum", "--accept-damage", "--from", from, "--operator", filepath.Join(c.Dir, "operator"), "--dir", dir, "--yes", "-w", "json")
+	out := c.cli.Output("recover", "quorum", "--accept-damage", "--from", from, "--operator", filepath.Join(c.Dir, "operator"), "--spare-keys", "--dir", dir, "--yes", "-w", "json")
 	check(t, json.Unmarshal([]byte(out), &report))
 	defer c.serve(dir).Kill(0)
 	mentions := func(text string) bool {
@@ -289,7 +289,7 @@ func TestLossInAnotherGroup(t *testing.T) {
 	}
 	c.cli.Expect(1, "--accept-damage", c.recoverFrom(0, 1)...)
 	recovered := filepath.Join(t.TempDir(), "new")
-	report := c.cli.Output(append(c.recoverFrom(0, 1), "--accept-damage", "--dir", recovered, "--yes")...)
+	report := c.cli.Output(append(c.recoverFrom(0, 1), "--accept-damage", "--spare-keys", "--dir", recovered, "--yes")...)
 	defer c.serve(recovered).Kill(0, 1)
 	lost := 0
 	for i := range keyspaces {

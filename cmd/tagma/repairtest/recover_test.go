@@ -35,7 +35,7 @@ func (c *cluster) recoverFrom(ids ...int) []string {
 // requireDump runs a command that creates a cluster, and compares that cluster's records.
 func (c *cluster) requireDump(want string, command ...string) {
 	dir := filepath.Join(c.t.TempDir(), "new")
-	c.cli.Output(append(command, "--dir", dir)...)
+	c.cli.Output(append(command, "--spare-keys", "--dir", dir)...)
 	created := testcluster.Attach(c.t, dir)
 	created.StartAll(c.binary)
 	testcluster.Await(c.t, func() error { return c.cli.Run("status", "--dir", dir).Err() })

@@ -23,7 +23,7 @@ func TestLossIsAcceptedByProposal(t *testing.T) {
 	from, _, _ := c.damagedCopy(0, rowsOf("default", "\x01\x02"+keyOf(7)))
 	dir, proposal, operator := filepath.Join(t.TempDir(), "new"), filepath.Join(t.TempDir(), "recover.txt"), filepath.Join(c.Dir, "operator")
 	command := []string{"recover", "quorum", "--from", from, "--dir", dir}
-	report := c.cli.Output(append(command, "--accept-damage", "--operator", operator, "--propose", proposal)...)
+	report := c.cli.Output(append(command, "--accept-damage", "--operator", operator, "--spare-keys", "--propose", proposal)...)
 	c.cli.Output("proposal", "sign", proposal, "--dir", operator)
 	c.cli.Expect(1, "--accept-damage", append(command, "--proposal", proposal)...)
 	other, _, _ := c.damagedCopy(0, rowsOf("default", "\x01\x02"+keyOf(8)))
@@ -54,7 +54,7 @@ func TestLossBeforeAMembershipChange(t *testing.T) {
 	want := c.records(c.Dir, "default")
 	c.Kill(0, 1, 2)
 	dir := filepath.Join(t.TempDir(), "new")
-	command := []string{"recover", "quorum", "--accept-damage", "--operator", filepath.Join(c.Dir, "operator"), "--dir", dir, "--yes"}
+	command := []string{"recover", "quorum", "--accept-damage", "--operator", filepath.Join(c.Dir, "operator"), "--spare-keys", "--dir", dir, "--yes"}
 	for id := range 3 {
 		c.replaceStore(id, old)
 		command = append(command, "--from", c.NodeDir(id))

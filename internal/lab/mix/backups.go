@@ -175,6 +175,8 @@ func (t *turn) restoreAny(ctx context.Context, d *apps.Dataset) error {
 		return t.cancelRestore(ctx, d, b)
 	case variant <= 1:
 		return t.restore(ctx, d, b, keepAccess)
+	case variant == 2:
+		return t.restore(ctx, d, b, "--restore-access")
 	}
 	return t.restore(ctx, d, b)
 }
@@ -270,7 +272,7 @@ func (t *turn) restoringCluster(b backup) func(context.Context) (string, error) 
 		dir = filepath.Join(clustersDir, t.unique("restored"))
 		if t.random.IntN(3) > 0 || t.restoreByProposal(ctx, b, dir) != nil {
 			dir = filepath.Join(clustersDir, t.unique("restored"))
-			if err := t.create(ctx, dir, "restore", b.path, "--dir", dir, "--operator", t.site.operator()); err != nil {
+			if err := t.create(ctx, dir, "restore", b.path, "--spare-keys", "--dir", dir, "--operator", t.site.operator()); err != nil {
 				return "", model.WayBack.Violated("a backup does not restore: %v", err)
 			}
 		}
@@ -292,7 +294,7 @@ func (s *site) operator() string { return filepath.Join(s.dir, "operator") }
 func (t *turn) restoreByProposal(ctx context.Context, b backup, dir string) error {
 	file := t.unique("proposal")
 	for _, args := range [][]string{
-		{"restore", b.path, "--dir", dir, "--propose", file},
+		{"restore", b.path, "--spare-keys", "--dir", dir, "--propose", file},
 		{"proposal", "sign", file, "--dir", t.site.operator(), "-w", "simple", "--timeout", "1s"},
 		{"restore", b.path, "--dir", dir, "--proposal", file},
 	} {

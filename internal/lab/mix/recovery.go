@@ -259,7 +259,7 @@ func (t *turn) recoverQuorum(ctx context.Context, step []string) (dir string, _ 
 		t.announceLoss(func(d *apps.Dataset) bool { return all || namedIn(d, report.AtRisk) })(model.Done)
 	}
 	dir = flagValue(step, "--dir")
-	if err = cmp.Or(t.create(ctx, dir, step...), dryRun.err(), err); err != nil {
+	if err = cmp.Or(t.create(ctx, dir, append(slices.Clip(step), "--spare-keys")...), dryRun.err(), err); err != nil {
 		return "", model.WayBack.Violated("the step that `tagma recover` has printed fails: %v", err)
 	}
 	return dir, nil

@@ -34,7 +34,7 @@ func TestFixtures(t *testing.T) {
 		testenv.FullTier(t)
 		dir := Unpack(t, Backup)
 		output(t, dir, tagma, "verify", "backup")
-		args := []string{"restore", "backup", "--operator", "operator", "--dir", "restored"}
+		args := []string{"restore", "backup", "--operator", "operator", "--spare-keys", "--dir", "restored"}
 		args = append(args, testcluster.AddressFlags(t, "--node", 4)...)
 		output(t, dir, tagma, args...)
 		c := testcluster.Attach(t, filepath.Join(dir, "restored"))

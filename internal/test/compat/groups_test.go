@@ -35,7 +35,7 @@ func TestGroupFixtures(t *testing.T) {
 	t.Run(string(GroupsBackup), func(t *testing.T) {
 		tagma, dir := testcluster.Tagma(t), Unpack(t, GroupsBackup)
 		output(t, dir, tagma, "verify", "backup")
-		args := []string{"restore", "backup", "--dir", "restored", "--propose", "proposal"}
+		args := []string{"restore", "backup", "--spare-keys", "--dir", "restored", "--propose", "proposal"}
 		args = append(args, testcluster.AddressFlags(t, "--node", 4)...)
 		output(t, dir, tagma, args...)
 		sign(t, tagma, dir, filepath.Join(dir, "proposal"))

@@ -66,7 +66,7 @@ func TestRollingUpgrade(t *testing.T) {
 	t.Run("a recovered cluster keeps the version and the released clients", func(t *testing.T) {
 		recovered := testcluster.Attach(t, filepath.Join(t.TempDir(), "recovered"))
 		c.Stop(0, 1, 2, 3)
-		args := []string{"recover", "quorum", "--from", c.NodeDir(0), "--from", c.NodeDir(1), "--yes", "--operator", filepath.Join(c.Dir, "operator")}
+		args := []string{"recover", "quorum", "--from", c.NodeDir(0), "--from", c.NodeDir(1), "--yes", "--spare-keys", "--operator", filepath.Join(c.Dir, "operator")}
 		args = append(args, testcluster.AddressFlags(t, "--node", 4)...)
 		bump := testcluster.NewCLI(t, current).Run(append(args, "--bump-revision", "1000", "--dir", filepath.Join(t.TempDir(), "bumped"))...)
 		if bump.Check(0, "1000") != nil || strings.Contains(bump.Text(), "--mark-compacted") {

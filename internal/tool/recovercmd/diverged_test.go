@@ -256,7 +256,7 @@ func TestChosenStateNeedNotRepeatItsOwnRoots(t *testing.T) {
 		c.StopAll()
 		const two = "--from DIR-crashed/node-0 --from DIR-crashed/node-1"
 		c.want(c.quorum(two), "error: wrong state machine", "not deterministic")
-		c.want(c.quorum(two+" --state-of 1"), "continues from that of node 1", "is LOST", "--state-of 1 --no-spare-keys --operator")
+		c.want(c.quorum(two+" --state-of 1"), "continues from that of node 1", "is LOST", "--state-of 1 --operator")
 	})
 }
 

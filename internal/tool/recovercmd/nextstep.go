@@ -33,9 +33,6 @@ func (p *Program) afterDryRun(r *NewCluster, threshold int) string {
 		dir = recoveredDir(filepath.Dir(filepath.Clean(r.From[0])), r.Operator)
 	}
 	words := slices.Concat([]string{p.Name, "recover", "quorum"}, r.given)
-	if !r.rehearsal { // whose new client keys are its only ones
-		words = append(words, "--no-spare-keys")
-	}
 	words = append(words, creationFlags(r.Operator, dir, threshold, "")...)
 	return text + "To create the new cluster, run:\n  " + shell.Line(words...)
 }

@@ -23,7 +23,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
-	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -46,7 +45,7 @@ type NewCluster struct {
 	given    []string // the flags of `recover quorum`, which the command after a dry run repeats
 
 	rehearsal, acceptOperators, acceptDamage bool
-	noSpareKeys                              bool
+	spareKeys                                bool
 	organisations, pardoned                  []string
 	eligible, ineligible                     []string
 
@@ -59,8 +58,8 @@ type NewCluster struct {
 // ApprovalHelp explains the flags of ApprovalFlags.
 const ApprovalHelp = `Operators, threshold, settings and clients are those of the recovered state. Applications
 keep their keys, and follow to the new cluster unless it is made with --rehearsal.
-Without --no-spare-keys, each client also gets a spare key in a new directory, which
-tagma client ls shows as NAME:spare. Revoke the spares that no application takes.
+With --spare-keys, each client also gets a second key in a new directory, which
+tagma client ls shows as NAME:spare.
 A node at an old address keeps that host's zone, organisation and restrictions.
 A host that is convicted of lying is left out.
 If the threshold is above 1, add --propose FILE, have the operators run tagma proposal
@@ -72,7 +71,9 @@ func (r *NewCluster) ApprovalFlags(cmd *cobra.Command) {
 	r.Bump.Register(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&r.rehearsal, "rehearsal", false, "make a cluster to which no client of the old one follows, for a test or a copy")
-	f.BoolVar(&r.noSpareKeys, "no-spare-keys", false, "make no second key for the clients, which keep their own; a rehearsal still gets new client keys")
+	f.BoolVar(&r.spareKeys, "spare-keys", false, "give each client a second key with the same rights, for applications that have lost their directories")
+	f.Bool("no-spare-keys", false, "has no effect, because it is the default")
+	f.Lookup("no-spare-keys").Hidden = true
 	f.BoolVar(&r.acceptOperators, "accept-operators", false, "let a removed operator or a lower threshold return")
 	f.StringArrayVar(&r.organisations, "organisation", nil, "`HOST[:PORT]=NAME` gives a new node of --node its organisation; may be repeated")
 	f.StringArrayVar(&r.eligible, "eligible", nil, "`HOST[:PORT]` of an old node that was kept out of group 0, and may now join it; may be repeated")
@@ -157,10 +158,10 @@ which two stopped nodes differ. --state-of builds the cluster from one node's st
 
 It needs the program which runs the nodes.`,
 		Example: `  tagma recover quorum --from shop/node-1 --from shop/node-3   # dry run
-  tagma recover quorum --from shop/node-1 --from shop/node-3 --dir shop2 --no-spare-keys --yes`,
+  tagma recover quorum --from shop/node-1 --from shop/node-3 --dir shop2 --yes`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r.given = GivenFlags(cmd, "operator", "dir", "no-spare-keys", "yes", "propose") // afterDryRun adds those
+			r.given = GivenFlags(cmd, "operator", "dir", "yes", "propose") // afterDryRun adds those
 			return p.recoverQuorum(cmd.Context(), &r)
 		},
 	}
@@ -199,7 +200,7 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 		return err
 	}
 	to.AcceptEmpty, to.AcceptDamage, to.Faulty, to.StateOf = r.empty, r.acceptDamage, r.faulty, r.stateOf
-	s, err := node.RecoverContext(r.Context(ctx), p.Machine, r.From, to)
+	s, err := node.RecoverContext(ctx, p.Machine, r.From, to)
 	if err != nil {
 		return founding.AsUsage(err)
 	}
@@ -217,7 +218,8 @@ func (r *NewCluster) creates() bool {
 
 // Target is the new cluster that the flags describe. It enters its files in the command's record.
 func (r *NewCluster) Target(ctx context.Context) (to node.NewCluster, err error) {
-	to = node.NewCluster{Dir: r.Dir, Operator: r.Operator, Rehearsal: r.rehearsal, AcceptOperators: r.acceptOperators, Propose: r.Propose, Parts: r.Parts, Proposals: r.Proposals}
+	to = node.NewCluster{Dir: r.Dir, Operator: r.Operator, Rehearsal: r.rehearsal, SpareKeys: r.spareKeys, AcceptOperators: r.acceptOperators,
+		Propose: r.Propose, Parts: r.Parts, Proposals: r.Proposals}
 	if to.Revisions, err = r.Bump.Revisions(); err != nil {
 		return to, err
 	}
@@ -234,14 +236,6 @@ func (r *NewCluster) Target(ctx context.Context) (to node.NewCluster, err error)
 		watchIdentities(ctx, to.Dir)
 	}
 	return to, nil
-}
-
-// Context adds the flags that Target cannot hold.
-func (r *NewCluster) Context(ctx context.Context) context.Context {
-	if r.noSpareKeys {
-		return restorectx.WithoutSpareKeys(ctx)
-	}
-	return ctx
 }
 
 // watchIdentities watches the directories with keys, in which a signed proposal is installed.

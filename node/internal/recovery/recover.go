@@ -16,7 +16,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/scratch"
@@ -41,6 +40,8 @@ type NewCluster struct {
 	Operator string
 	// Rehearsal makes a cluster to which no client follows. Except with Parts, it admits only new client keys.
 	Rehearsal bool
+	// SpareKeys gives each client a second key with the same rights, in a directory of its own.
+	SpareKeys bool
 	// Nodes gives the address of each new node. Nil keeps the old ones. A node at an old address keeps that
 	// host's restrictions, and its zone and organisation unless it has others.
 	Nodes []client.GenesisNode
@@ -128,7 +129,7 @@ func Recover(ctx context.Context, m machine.Machine, survivors []string, to NewC
 // are kept next to to.Dir, or without one next to the path near.
 func WriteCluster(ctx context.Context, from workcopy.Source, near string, to NewCluster) (*workcopy.Salvaged, error) {
 	scratch.RemoveAbandoned(filepath.Dir(filepath.Clean(near))) // a killed dry run has worked there, and not next to to.Dir
-	w := &clusterWriter{to: to, spareKeys: restorectx.SpareKeys(ctx)}
+	w := &clusterWriter{to: to}
 	err := scratch.With(cmp.Or(to.Dir, near), func(work string) (err error) {
 		if w.state.State, err = from(work); err != nil {
 			return err
@@ -162,8 +163,6 @@ type clusterWriter struct {
 	to     NewCluster
 	state  firstState
 	result *workcopy.Salvaged // describes the state before its revisions were bumped
-
-	spareKeys bool // each client that keeps its key gets a second one
 }
 
 // firstState is a State from which a new cluster starts.
@@ -346,7 +345,7 @@ func (w *clusterWriter) successor(ctx context.Context, keys string, operators []
 		return nil, err
 	}
 	w.result.AccessNotes = append(w.result.AccessNotes, w.state.keyNotes(operators)...)
-	if g, err = w.state.successor(w.to, l, keys, w.spareKeys, operators, created); err != nil {
+	if g, err = w.state.successor(w.to, l, keys, operators, created); err != nil {
 		return nil, err
 	}
 	w.result.PlacementNotes = append(l.notes, l.lostSettings(g)...)

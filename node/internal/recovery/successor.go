@@ -29,8 +29,8 @@ func (s firstState) startsAs(x *directory.Rebuild) bool {
 }
 
 // successor returns the unsigned genesis that starts from s. It generates node keys in the directory keys, and
-// with spares or in a rehearsal a new key for each client. If keys is "", the nodes are to.Parts.
-func (s firstState) successor(to NewCluster, l *layout, keys string, spares bool, operators []directory.Operator, created time.Time) (g *client.Genesis, err error) {
+// with to.SpareKeys or in a rehearsal a new key for each client. If keys is "", the nodes are to.Parts.
+func (s firstState) successor(to NewCluster, l *layout, keys string, operators []directory.Operator, created time.Time) (g *client.Genesis, err error) {
 	old := s.Genesis
 	g = &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: created.UTC().Format(time.RFC3339), Demo: old.Demo,
 		Protocol: old.Protocol, Renewal: old.Renewal, Params: old.Params}
@@ -46,7 +46,7 @@ func (s firstState) successor(to NewCluster, l *layout, keys string, spares bool
 	if keys == "" {
 		return g, s.inherit(g, operators, kept, nil)
 	}
-	if !spares && !to.Rehearsal {
+	if !to.SpareKeys && !to.Rehearsal {
 		if err := generateKeys(keys, g.Nodes, nil); err != nil {
 			return nil, err
 		}

@@ -62,7 +62,7 @@ func (s firstState) propose(to NewCluster) (*client.Genesis, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.successor(to, l, "", true, s.Directory.Head.Operators, time.Now())
+	return s.successor(to, l, "", s.Directory.Head.Operators, time.Now())
 }
 
 // The clients have no names and fill the policy, and the genesis escapes their patterns.

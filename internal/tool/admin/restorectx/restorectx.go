@@ -6,19 +6,10 @@ import (
 )
 
 type (
-	noSpareKeys struct{}
-	noTTL       struct{}
-	saveKey     struct{}
-	warnKey     struct{}
+	noTTL   struct{}
+	saveKey struct{}
+	warnKey struct{}
 )
-
-// WithoutSpareKeys returns a context in which a new cluster gives no second key to the clients that keep theirs.
-func WithoutSpareKeys(ctx context.Context) context.Context {
-	return context.WithValue(ctx, noSpareKeys{}, true)
-}
-
-// SpareKeys reports whether ctx does not come from WithoutSpareKeys.
-func SpareKeys(ctx context.Context) bool { return ctx.Value(noSpareKeys{}) == nil }
 
 // SaveFunc is told a value that was put since a backup, and when its lease ends. That time is zero
 // for a value without a lease, and has passed if the lease has ended.
