@@ -124,7 +124,7 @@ func (c *cluster) approveRestore(line, file string) {
 // cancelAfterTheHome cancels a restore that has deleted a table's home, and none of its shards.
 func (c *cluster) cancelAfterTheHome() {
 	const line = "restore series --table orders --as copy"
-	c.approveRestore(line, "copy.txt")
+	c.approveRestore(line+" --restore-access", "copy.txt")
 	c.interruptRestoreAt(0, node.KeyspaceRestore{Backup: "series", Keyspace: client.DefaultKeyspace, Table: "orders", As: "copy"})
 	c.exits(0, "cancelled", line+" --cancel")
 	if listed := c.exits(0, "", "keyspace ls --all"); strings.Contains(listed, "/copy/") {
@@ -135,7 +135,7 @@ func (c *cluster) cancelAfterTheHome() {
 // recreateAfterTheApproval requires that a restore leaves no shards without a table.
 func (c *cluster) recreateAfterTheApproval(x *client.Client) {
 	const line = "restore series --table orders --as later"
-	c.approveRestore(line, "later.txt")
+	c.approveRestore(line+" --restore-access", "later.txt")
 	_, err := x.CreateTable(c.Context(), "later", client.TableOptions{})
 	c.check(err)
 	c.exits(1, "was created again or has split", line)

@@ -259,14 +259,14 @@ func TestStagedRestoreAfterAnUpgrade(t *testing.T) {
 func (c *cluster) restoreAboveThreshold1(line string) {
 	c.tagma("client add --out archiver --rights backup")
 	c.tagma("operator threshold 2")
-	c.approveRestore(line, "restore.txt")
+	c.approveRestore(line+" --restore-access", "restore.txt")
 	c.exits(1, "another restore", line+" --as other --proposal restore.txt")
 	c.tagma(line)
 	c.exits(0, "saved", "get k")
 	c.exits(1, "compacted", "get k --rev 2")
 	c.exits(1, "only once", line+" --proposal restore.txt")
 
-	c.exits(0, "was not compared", line+" --propose blind.txt -w json")
+	c.exits(0, "was not compared", line+" --restore-access --propose blind.txt -w json")
 	c.exits(1, "a client with the backup right", line+" --keep-access --propose kept.txt")
 	line += " --dir archiver --operator old/operator --keep-access"
 	c.tagma("role add auditor")

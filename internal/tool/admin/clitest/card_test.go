@@ -261,7 +261,7 @@ func (o *cardOperator) govern() {
 		o.asks(0, 0, "2; 2 needed", "proposal sign "+file+" --dir oak")
 	}
 	const restore = "restore saved --keyspace default --as proposed "
-	o.asks(connects, 0, "wrote", restore+"--propose restore.txt")
+	o.asks(connects, 0, "wrote", restore+"--restore-access --propose restore.txt")
 	sign("restore.txt")
 	o.asks(connects, 0, "restored", restore+"--proposal restore.txt")
 	o.asks(connects, 0, "", "operator remove oak --threshold 1 --propose remove.txt")

@@ -233,7 +233,7 @@ func TestAgentAndFileOperatorsRestoreAndRecoverAGroup(t *testing.T) {
 	c.expect(0, "", "backup saved --dir archiver")
 	for proposer, runner := range map[string]string{"ash": "oak", "oak": "ash"} {
 		restore, file := "restore saved --keyspace default --as "+proposer, proposer+".restore"
-		ash.expect(0, "", restore+" --propose "+file+" --dir "+proposer)
+		ash.expect(0, "", restore+" --restore-access --propose "+file+" --dir "+proposer)
 		birch.expect(0, "", "proposal sign "+file)
 		c.expect(0, "", "proposal sign "+file+" --dir oak")
 		ash.expect(0, "", restore+" --proposal "+file+" --dir "+runner)
