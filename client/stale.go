@@ -23,7 +23,13 @@ const AnyAge = pbft.AnyAge
 // such question is older than maxAge, while its keyspace moves, through a coordinator, and if maxAge is not positive.
 // A refusal always comes from a quorum.
 func (c *Client) GetStale(ctx context.Context, key []byte, maxAge time.Duration) (pair kv.KV, ok bool, err error) {
-	reply, _, err := replyOf[kv.RangeReply](follow(c, func(c *Client) (kv.Result, error) {
+	pair, _, err = c.getSince(ctx, key, maxAge)
+	return pair, pair.Key != nil, err
+}
+
+// getSince is described in package tablehooks, as GetSince.
+func (c *Client) getSince(ctx context.Context, key []byte, maxAge time.Duration) (pair kv.KV, revision int64, _ error) {
+	reply, revision, err := replyOf[kv.RangeReply](follow(c, func(c *Client) (kv.Result, error) {
 		op, err := c.encode(ctx, kv.Range{Interval: kv.Interval{Key: key}})
 		if err != nil {
 			return kv.Result{}, err
@@ -31,9 +37,9 @@ func (c *Client) GetStale(ctx context.Context, key []byte, maxAge time.Duration)
 		return c.result(ctx, &conn.Call{Op: op, Read: true, MaxAge: maxAge})
 	}))
 	if err != nil || len(reply.KVs) == 0 {
-		return pair, false, err
+		return pair, revision, err
 	}
-	return reply.KVs[0], true, nil
+	return reply.KVs[0], revision, nil
 }
 
 // RangeStale is [Client.Range] with the guarantee of [Client.GetStale]. It returns the revision of the state that it has read.

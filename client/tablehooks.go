@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/base/tablehooks"
@@ -14,6 +15,7 @@ func init() {
 	tablehooks.Register(tablehooks.Hooks[*Client, *Table]{
 		CreateOrdered: createOrderedTable,
 		ReadAt:        readAt,
+		GetSince:      getSince,
 		Revisions:     leafRevisions,
 		IsOrdered:     (*Table).isOrdered,
 		FirstNumber:   (*Table).firstNumber,
@@ -27,6 +29,12 @@ func init() {
 		ChangePages:   changePages,
 		Walk:          walkShards,
 	})
+}
+
+// getSince is tablehooks.Hooks.GetSince.
+func getSince(ctx context.Context, t *Table, key []byte, maxAge time.Duration) (kv.KV, int64, error) {
+	pair, revision, err := t.route(key).getSince(ctx, key, maxAge)
+	return pair, revision, t.explain(ctx, err)
 }
 
 // placeOf is tablehooks.Hooks.PlaceOf.

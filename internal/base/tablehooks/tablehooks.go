@@ -17,6 +17,9 @@ type Hooks[Client, Table any] struct {
 	CreateOrdered func(ctx context.Context, c Client, name string, shards int) (Table, error)
 	// ReadAt sends a read to the shard that holds a point, and returns that shard's place. The point's root must exist.
 	ReadAt func(ctx context.Context, t Table, p shard.Point, op kv.Op) (leaf shard.Place, result kv.Result, err error)
+	// GetSince is Table.GetStale, and also returns a revision of the key's shard for kv.UnchangedSince. The result was
+	// true at that revision or a later one. Unlike RangeStale, it does not need the replicas to be at the same revision.
+	GetSince func(ctx context.Context, t Table, key []byte, maxAge time.Duration) (pair kv.KV, revision int64, err error)
 	// Revisions returns a revision of each shard that has every acknowledged write to some keys.
 	Revisions func(ctx context.Context, t Table, keys kv.Interval) (map[shard.Place]int64, error)
 	// IsOrdered reports whether a table places routes by the numbers that they carry.

@@ -162,8 +162,8 @@ func (k *task) withoutChanged(ctx context.Context, batch []newEntry) ([]newEntry
 		refs[i] = Ref{k.table, e.item}
 	}
 	var same []newEntry
-	_, err := fetch(ctx, refs, 0, func(i int, now kv.KV) (bool, error) {
-		if now.Mod == batch[i].revision {
+	_, err := fetch(ctx, refs, 0, func(i int, now fetched) (bool, error) {
+		if now.pair.Mod == batch[i].revision {
 			same = append(same, batch[i])
 		}
 		return true, nil

@@ -41,7 +41,7 @@ type item struct {
 	guard    *guard
 	row      []byte
 	read     bool // by an earlier attempt
-	revision int64
+	seen     sighting
 	old, new attr.Map
 	written  bool
 
@@ -64,8 +64,8 @@ func (it *item) apply(c *Change) Outcome {
 }
 
 // txn returns the item's share of a transaction.
-func (it *item) txn(writes bool) kv.Txn {
-	op := kv.Txn{Compares: append([]kv.Compare{kv.ModIs(it.row, it.revision)}, it.conditions...)}
+func (it *item) txn(unchanged kv.Compare, writes bool) kv.Txn {
+	op := kv.Txn{Compares: append([]kv.Compare{unchanged}, it.conditions...)}
 	if !writes || !it.written {
 		return op
 	}
@@ -88,6 +88,8 @@ type commit struct {
 	unexplained bool
 	// lost says that the last attempt's compares have failed, and raced that an item was found changed at any time.
 	lost, raced bool
+	// usesHistory says that the last attempt has compared missing rows with the history of their shards (missing.go).
+	usesHistory bool
 	// evaluate applies the changes to the items as they were read, and reports whether to write.
 	evaluate func() bool
 }
@@ -139,6 +141,9 @@ func (c *commit) run(ctx context.Context) (err error) {
 			return err
 		}
 		done, err := turn.Commit(ctx, parts...)
+		if c.metOldGroup(err) {
+			continue
+		}
 		if c.lost = !done && err == nil; !c.lost {
 			return err
 		}
@@ -177,19 +182,19 @@ func (c *commit) read(ctx context.Context, maxAge time.Duration, held *memory.Ho
 	if c.token != nil {
 		refs = append(refs, c.token.Ref)
 	}
-	_, err := fetch(ctx, refs, maxAge, func(i int, pair kv.KV) (_ bool, err error) {
+	_, err := fetch(ctx, refs, maxAge, func(i int, r fetched) (_ bool, err error) {
 		if i == len(c.items) {
-			return true, c.token.check(ctx, c.store, pair)
+			return true, c.token.check(ctx, c.store, r)
 		}
 		it := c.items[i]
-		if it.read && it.revision != pair.Mod {
+		if it.read && it.seen.mod != r.pair.Mod {
 			it.guard.table.contended.add(it.row)
 			c.unexplained = false
 			c.raced = true
 		}
 		it.read = true
-		it.old, err = decode(held, pair)
-		it.revision, it.new, it.written = pair.Mod, it.old, false
+		it.old, err = decode(held, r.pair)
+		it.seen, it.new, it.written = r.sighting(), it.old, false
 		return true, err
 	})
 	return err
@@ -213,11 +218,12 @@ func (c *commit) parts(writes bool, held *memory.Hold) ([]client.Part, error) {
 			}
 		}
 	}
+	c.usesHistory = c.store.oldGroups.unlikely()
 	for _, it := range c.items {
-		add(it.guard.table, it.txn(writes))
+		add(it.guard.table, it.txn(it.seen.unchanged(it.row, c.usesHistory), writes))
 	}
 	if c.token != nil {
-		add(c.token.Table, c.token.txn(writes))
+		add(c.token.Table, c.token.txn(c.usesHistory, writes))
 	}
 	if !writes {
 		return parts, nil

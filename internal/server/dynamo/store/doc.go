@@ -6,7 +6,8 @@
 // Every write takes one path (commit.go). It reads its items, evaluates the request, and commits the items with their
 // index entries in a transaction that compares the revisions that it has read. If one has changed, it starts again.
 // Even an unconditional put compares, because a write with an unknown outcome may still execute later, and must not
-// overwrite a newer one then. Requests for one item wait in a queue, and those that have gathered commit together, unless the table has a stream (queue.go).
+// overwrite a newer one then, or undo a delete (missing.go).
+// Requests for one item wait in a queue, and those that have gathered commit together, unless the table has a stream (queue.go).
 // A write that keeps losing to other gateways takes a turn (client.Turn), so that a distant gateway does not starve.
 //
 // The first attempt reads from the nearest replicas, which may lag, and counts only if it commits (optimistic.go).

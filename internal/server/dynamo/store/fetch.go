@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -40,16 +41,17 @@ func expectedSize(refs []Ref) (bytes int) {
 // fetched is a row, or why it was not read. A missing row is the zero KV.
 type fetched struct {
 	pair kv.KV
+	at   int64 // a revision of its shard, no later than the one that was read
 	err  error
 }
 
 // fetch is fetchEach for a caller that fails unless each row was read.
-func fetch(ctx context.Context, refs []Ref, maxAge time.Duration, yield func(i int, pair kv.KV) (more bool, err error)) (all bool, _ error) {
+func fetch(ctx context.Context, refs []Ref, maxAge time.Duration, yield func(i int, r fetched) (more bool, err error)) (all bool, _ error) {
 	return fetchEach(ctx, refs, maxAge, func(i int, r fetched) (bool, error) {
 		if r.err != nil {
 			return false, r.err
 		}
-		return yield(i, r.pair)
+		return yield(i, r)
 	})
 }
 
@@ -99,7 +101,7 @@ func readWave(ctx context.Context, refs []Ref, maxAge time.Duration, held *memor
 	var arrived int
 	var refusal error
 	_ = each(len(refs), len(refs), func(i int) error { // each row has its own error
-		pair, _, err := refs[i].Table.rows.GetStale(ctx, refs[i].Row, maxAge)
+		pair, at, err := plumbing.Tables.GetSince(ctx, refs[i].Table.rows, refs[i].Row, maxAge)
 		mu.Lock()
 		defer mu.Unlock()
 		if err == nil {
@@ -113,7 +115,7 @@ func readWave(ctx context.Context, refs []Ref, maxAge time.Duration, held *memor
 			abandon()
 		}
 		if wave[i].err = cmp.Or(refusal, err); wave[i].err == nil {
-			wave[i].pair = pair
+			wave[i].pair, wave[i].at = pair, at
 		}
 		return nil
 	})

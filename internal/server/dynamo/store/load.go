@@ -15,12 +15,14 @@ import (
 // A read and a commit for each item would be most of what an import costs. So a load commits many items of a shard
 // at once, and expects them to be new:
 //
-//  1. The first attempt reads no item, and compares that none exists. Like any optimistic attempt, it counts only if it commits.
+//  1. The first attempt reads only one row of each shard, for its revision. It compares that no item exists, and that none
+//     was deleted after that revision (missing.go). Like any optimistic attempt, it counts only if it commits.
 //  2. Otherwise the same changes run as a transaction, which reads their items.
 //  3. If that is too large or keeps meeting other writers, each half runs by itself.
 
-// LoadItems is how many changes a call of Load should have. With the comparison of their fence, they fill one transaction.
-const LoadItems = kv.MaxTxnOps - 1
+// LoadItems is how many changes a call of Load should have. They fill two transactions, in which each
+// item has two comparisons, and their fence up to two more.
+const LoadItems = kv.MaxTxnOps - 2
 
 // Load carries out one or more changes to different items of one table, and is fastest if those are in one shard.
 // It is not atomic: after an error, which may be that of an Outcome, any of the changes may have been made.
@@ -34,7 +36,7 @@ func (s *Store) Load(ctx context.Context, changes []Change) error {
 	for i := range changes {
 		changes[i].Table = g.table
 	}
-	chunks := slices.Collect(slices.Chunk(changes, max(LoadItems/(1+len(g.table.Schema.Indexes)), 1)))
+	chunks := slices.Collect(slices.Chunk(changes, max(LoadItems/max(1+len(g.table.Schema.Indexes), 2), 1)))
 	return each(len(chunks), len(chunks), func(i int) error {
 		if committed, err := s.insert(ctx, chunks[i]); committed || client.Unknown(err) {
 			return err
@@ -51,13 +53,51 @@ func (s *Store) insert(ctx context.Context, changes []Change) (committed bool, _
 			return false, outcome.Err
 		}
 	}
+	if ok, err := c.presumeMissing(ctx); !ok || err != nil {
+		return false, err
+	}
+	s.Pause(BeforeCommit)
 	held := memory.NewHold(ctx)
 	defer held.Release()
 	parts, err := c.parts(true, &held)
 	if err != nil {
 		return false, err
 	}
-	return s.transact(ctx, parts...)
+	committed, err = s.transact(ctx, parts...)
+	c.metOldGroup(err) // the transaction that follows takes that into account
+	return committed, err
+}
+
+// presumeMissing takes the place of a read of the items, which are in one table. It reports false if it has found one of
+// them, or has met a split, because the revision of one half says nothing about the other.
+func (c *commit) presumeMissing(ctx context.Context) (ok bool, _ error) {
+	table := c.guards[0].table
+	var samples []Ref
+	byShard, sampleOf := map[int]int{}, make([]int, len(c.items)) // both have indexes of samples
+	for i, it := range c.items {
+		shard := table.rows.ShardOf(it.row)
+		if _, known := byShard[shard]; !known {
+			byShard[shard] = len(samples)
+			samples = append(samples, Ref{table, it.row})
+		}
+		sampleOf[i] = byShard[shard]
+	}
+	revisions := make([]int64, len(samples))
+	noneExists, err := fetch(ctx, samples, client.AnyAge, func(i int, r fetched) (bool, error) {
+		revisions[i] = r.at
+		return r.pair.Key == nil, nil
+	})
+	if !noneExists || err != nil {
+		return false, err
+	}
+	for i, it := range c.items {
+		if table.rows.ShardOf(it.row) != table.rows.ShardOf(samples[sampleOf[i]].Row) {
+			return false, nil
+		}
+		it.seen = sighting{at: revisions[sampleOf[i]]}
+		it.conditions = []kv.Compare{kv.Absent(it.row)}
+	}
+	return true, nil
 }
 
 func (s *Store) transactInHalves(ctx context.Context, changes []Change) error {

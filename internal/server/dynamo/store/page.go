@@ -245,7 +245,7 @@ func (p *pageReader) takeItemsOf(ctx context.Context, entries []kv.KV) (bool, er
 			refs[i].Row = entry.Key // which is no item, and so is skipped
 		}
 	}
-	return fetch(ctx, refs, p.store.maxAge(p.Consistent), func(i int, pair kv.KV) (bool, error) { return p.take(ctx, entries[i], pair) })
+	return fetch(ctx, refs, p.store.maxAge(p.Consistent), func(i int, r fetched) (bool, error) { return p.take(ctx, entries[i], r.pair) })
 }
 
 // take adds the item for a row of the range, and reports whether to go on with the rows that were read with it.

@@ -83,14 +83,15 @@ func (c *commit) explainLoss(ctx context.Context) error {
 // tokenRow is the row that a transaction writes for its token. Its value is the digest, and the cluster's time in seconds.
 type tokenRow struct {
 	Ref
-	digest   [sha256.Size]byte
-	revision int64
-	now      time.Time
+	digest [sha256.Size]byte
+	seen   sighting
+	now    time.Time
 }
 
 // check takes the row as it was read, and fails if the token is in use.
-func (t *tokenRow) check(ctx context.Context, s *Store, pair kv.KV) (err error) {
-	t.revision = pair.Mod
+func (t *tokenRow) check(ctx context.Context, s *Store, r fetched) (err error) {
+	pair := r.pair
+	t.seen = r.sighting()
 	if t.now, err = s.now(ctx, t.Table); err != nil || !tokenIsLive(pair.Value, t.now) {
 		return err
 	} else if [sha256.Size]byte(pair.Value) == t.digest {
@@ -103,8 +104,8 @@ func tokenIsLive(value []byte, now time.Time) bool {
 	return len(value) == sha256.Size+8 && now.Sub(time.Unix(int64(binary.BigEndian.Uint64(value[sha256.Size:])), 0)) < tokenLife
 }
 
-func (t *tokenRow) txn(writes bool) kv.Txn {
-	op := kv.Txn{Compares: []kv.Compare{kv.ModIs(t.Row, t.revision)}}
+func (t *tokenRow) txn(useHistory, writes bool) kv.Txn {
+	op := kv.Txn{Compares: []kv.Compare{t.seen.unchanged(t.Row, useHistory)}}
 	if writes {
 		op.Then = []kv.Op{kv.Put{Key: t.Row, Value: binary.BigEndian.AppendUint64(t.digest[:], uint64(t.now.Unix()))}}
 	}
