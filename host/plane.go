@@ -213,6 +213,12 @@ func (p Plane) EditKeyspaces(edit func(machine.Rows)) error {
 	return p.state.Err()
 }
 
+// EditNamed is EditKeyspaces for some keyspaces, in the order of their names in the list.
+func (p Plane) EditNamed(names []string, edit func(name string, rows machine.Rows)) error {
+	p.exec.EditNamed(names, edit, p.saveSlot)
+	return p.state.Err()
+}
+
 // saveSlot saves a slot that no group has ordered.
 func (p Plane) saveSlot() {
 	p.state.checkpoint(true)

@@ -8,7 +8,6 @@ import (
 	"github.com/tagma-db/tagma/machine"
 	backups "github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/recovery"
-	"github.com/tagma-db/tagma/node/internal/restore"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 )
 
@@ -61,6 +60,7 @@ type NewCluster = recovery.NewCluster
 //	AcceptEmpty bool       // allow parts of the hash space of which there is no copy
 //	Revisions   Revisions  // how far those of the group's keyspaces jump
 //	OnUnproven  func()     // unless nil, it is called if the survivors' state is used although they could have made it up
+//	OnTableNote func(text string) // unless nil, it learns what changes in DynamoDB's tables that come from the backup
 //	OnBump      func(b machine.Bump, warning string) // unless nil, it learns how the revisions jump, and whether a jump may be missing for lack of the machine
 //
 // The state goes into the subdirectory seeds of each such directory. At least one new
@@ -97,6 +97,7 @@ type Revisions = recovery.Revisions
 //
 //	AccessNotes []string // sentences about the keys that a new cluster leaves out, and those that may return
 //	PlacementNotes []string // sentences about the nodes that it leaves out, and the labels and restrictions that it lacks
+//	TableNotes []string // sentences about what a restore changes in DynamoDB's tables, such as turning off their TTL
 //	FormerAddresses []string // that nodes of the old cluster have had, ascending; set with Created
 //	LostItems   []string // sentences that name items which no store has intact, so that a newer state is lost
 //	LostData    []LostData // what NewCluster.AcceptDamage has given up
@@ -204,7 +205,7 @@ func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error)
 // RestoreContext is [Restore], but creates nothing if ctx ends before the backup is verified.
 func RestoreContext(ctx context.Context, m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
 	r := backups.Reader{Machine: m, Identities: to.Identities, Anchor: to.Anchor, FewCopies: to.DryRun}
-	return recovery.WriteCluster(ctx, restore.WithTTLWarnings(ctx, r.Open(ctx, backup)), backups.WorkNear(backup), to)
+	return recovery.WriteCluster(ctx, r.Open(ctx, backup), backups.WorkNear(backup), to)
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after

@@ -62,6 +62,8 @@ const (
 //
 //	PartialTransactions bool // the backup may hold a transaction in only some of its keyspaces
 //
+//	TableNotes []string // sentences about what the restore changes in a DynamoDB table
+//
 //	Foreign     wire.Digest // the cluster of the backup, if that is not the running one; otherwise zero
 //	LaterBackup int64       // Time of a later backup that the running cluster has recorded of itself; 0: none
 //
@@ -83,7 +85,7 @@ type RestoredKeyspace = restore.RestoredKeyspace
 // have arrived or the call is repeated. Under protocol 3, the target instead refuses requests until
 // the same call is repeated, with or without Cancel. A table that was deleted, or has a new name,
 // is listed by client.Tables only once its name is a key in the keyspace "KEYSPACE/tables".
-// A DynamoDB table keeps its TTL, so gateways delete those of its items whose time has passed.
+// A DynamoDB table returns with its TTL turned off.
 func RestoreKeyspace(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKeyspace, error) {
 	return restore.Run(ctx, o, r)
 }

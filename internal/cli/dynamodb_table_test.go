@@ -257,25 +257,19 @@ func TestOrderedTableIsNotRestoredBeforeProtocol8(t *testing.T) {
 	d.expect("", "restore $W/backup $T --yes --timeout 1m --dir "+old.Dir, exitFailed, "needs protocol version 8")
 }
 
-func TestRestoreWarnsOfATTLAndCanDisableIt(t *testing.T) {
+func TestRestoreSaysThatItTurnsOffATTL(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	const warning = `is a DynamoDB table with a TTL on attribute "until"`
-	for _, tags := range []map[string]string{nil, {"long": strings.Repeat("v", 1000)}} { // the store keeps a long value in another row
-		d := newDynamoTable(t, tags)
-		d.expect("", "backup $W/backup", exitDone, "")
-		d.put("ink")
-		d.expect("", "restore $W/backup $T --dry-run", exitDone, warning)
-		d.expect("", "restore $W/backup $T", exitUsage, "restore it with --no-ttl") // and it has changed nothing
-		d.expect("", "restore $W/backup $T --yes", exitDone, warning)
-		d.expect("", "restore $W/backup --dir $W/copy --operator "+filepath.Join(d.dir, "operator"), exitDone, warning)
-
-		d.expectNoWarning("", "restore $W/backup $T --yes --no-ttl")
-		now, err := d.store.Describe(t.Context(), "stock")
-		if err != nil || now.TTL != "" || len(now.Tags) != len(tags) || !d.has("pen") {
-			t.Errorf("after --no-ttl, the schema is %+v (%v)", now, err)
-		}
+	const note = `turns off the TTL of DynamoDB table "stock"`
+	d := newDynamoTable(t, nil)
+	d.expect("", "backup $W/backup", exitDone, "")
+	d.expect("", "restore $W/backup $T --dry-run", exitDone, note)
+	d.expect("", "restore $W/backup $T --yes", exitDone, note)
+	if now, err := d.store.Describe(t.Context(), "stock"); err != nil || now.TTL != "" || !d.has("pen") {
+		t.Errorf("after the restore, the schema is %+v (%v)", now, err)
 	}
+	d.expect("", "restore $W/backup $T --yes --no-ttl", exitDone, note)
+	d.expect("", "restore $W/backup --dir $W/copy --operator "+filepath.Join(d.dir, "operator"), exitDone, note)
 }
 
 // A restore switches before each request of the command in turn, once that has opened the table.

@@ -101,6 +101,7 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 		outcome.Watch(ctx, filepath.Join(dir, "seeds"))
 	}
 	r.OnUnproven = func() { c.Note("%s", recovercmd.UnprovenWarning([]uint64{r.Group})) }
+	r.OnTableNote = func(text string) { c.Note("%s", text) }
 	var bump machine.Bump
 	r.OnBump = func(b machine.Bump, warning string) {
 		if bump = b; warning != "" {

@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
@@ -41,7 +40,8 @@ func keyspaceRestoreFlags(cmd *cobra.Command, r *node.KeyspaceRestore) {
 	f.BoolVar(&r.Replace, "yes", false, "replace a keyspace or table that has data, or accept returning users or a backup of another cluster")
 	f.BoolVar(&r.KeepAccess, "keep-access", false, "keep the present users even if data that needed a login then needs none")
 	f.BoolVar(&r.RestoreAccess, "restore-access", false, "replace the present users, passwords and roles with those of the backup")
-	f.Bool("no-ttl", false, "disable the TTL of a restored DynamoDB table, so that it keeps its expired items")
+	f.Bool("no-ttl", false, "has no effect, because every restore turns off the TTL of a DynamoDB table")
+	f.Lookup("no-ttl").Hidden = true
 	f.BoolVar(&r.Cancel, "cancel", false, "end the interrupted restore of a keyspace or table")
 }
 
@@ -99,9 +99,6 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 		}
 	}
 	o.Dir, r.Reader = keys.OperatorDir(), keys.Dir
-	if noTTL, _ := in.cmd.Flags().GetBool("no-ttl"); noTTL { // a service's command has no such flag
-		ctx = restorectx.WithoutTTL(ctx)
-	}
 	if dryRun.enabled {
 		return a.previewRestore(ctx, in.cmd, o, r, dryRun.save)
 	}
@@ -162,6 +159,9 @@ func restoreNotes(r node.KeyspaceRestore, x *node.RestoredKeyspace) (notes []str
 	}
 	if x.Access != "" {
 		notes = append(notes, x.Access)
+	}
+	if !r.Cancel {
+		notes = append(notes, x.TableNotes...)
 	}
 	if x.Uncompared != nil {
 		notes = append(notes, "warning: the target was not compared with the backup, so it may lose its history although no key changes: "+oneLine(x.Uncompared.Error()))

@@ -11,7 +11,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 	"github.com/tagma-db/tagma/machine"
@@ -115,7 +114,6 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 			if part.Anchor, err = givenAnchor(cmd); err != nil {
 				return err
 			}
-			cmd.SetContext(restorectx.WithWarn(cmd.Context(), func(text string) { a.warn(cmd, text) }))
 			if in, err := newInvocation(cmd, a.line, args); err == nil && restoresKeyspace(in) {
 				part.Backup, part.Propose, part.Proposals = args[0], r.Propose, r.Proposals
 				return a.restoreKeyspace(cmd.Context(), in, part, dryRun)

@@ -1,6 +1,8 @@
 package exec
 
 import (
+	"crypto/sha256"
+
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
@@ -26,15 +28,35 @@ func (x *Executor) Bump(m machine.Bumper, b machine.Bump, version int, save func
 // the state keeps its slot and its root.
 func (x *Executor) EditKeyspaces(edit func(machine.Rows), save func()) {
 	t, before := x.track(), x.state.Seq
-	x.eachOffline(t, save, func(hash wire.Digest) {
-		rows := t.scopeOf(hash, partMachine)
-		if rows.empty() {
-			return
-		} else if t.has(protocol.Metering) {
-			rows.usage = t.usageOf(hash)
+	x.eachOffline(t, save, func(hash wire.Digest) { t.editOffline(hash, edit) })
+	x.endEdit(t, before, save)
+}
+
+// EditNamed is EditKeyspaces for some keyspaces.
+func (x *Executor) EditNamed(names []string, edit func(name string, rows machine.Rows), save func()) {
+	t, before := x.track(), x.state.Seq
+	for _, name := range names {
+		t.editOffline(sha256.Sum256([]byte(name)), func(rows machine.Rows) { edit(name, rows) })
+		if t.written() >= fillBytes {
+			x.endOfflineSlot(t, save)
 		}
-		edit(rows)
-	})
+	}
+	x.endEdit(t, before, save)
+}
+
+// editOffline calls edit unless the keyspace is empty.
+func (t *tracked) editOffline(hash wire.Digest, edit func(machine.Rows)) {
+	rows := t.scopeOf(hash, partMachine)
+	if rows.empty() {
+		return
+	} else if t.has(protocol.Metering) {
+		rows.usage = t.usageOf(hash)
+	}
+	edit(rows)
+}
+
+// endEdit saves the last slot of an edit that began at a slot, if it has written anything.
+func (x *Executor) endEdit(t *tracked, before uint64, save func()) {
 	if t.written() > 0 || x.state.Seq != before {
 		x.dropSplit(t)
 		x.endOfflineSlot(t, save)

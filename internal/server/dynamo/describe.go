@@ -2,6 +2,7 @@ package dynamo
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 )
@@ -78,7 +79,8 @@ func (c *call) describe(t *schema.Table) tableDescription {
 		d.BillingModeSummary.BillingMode = payPerRequest
 	}
 	d.latestStream = c.describeLatestStream(t)
-	if t.PendingStream() != nil { // applications wait for ACTIVE before they expect records
+	buildsLocal := slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Local && x.State != schema.Active })
+	if t.PendingStream() != nil || buildsLocal { // applications wait for ACTIVE before they expect records, and a local index has no status
 		d.TableStatus = "UPDATING"
 	}
 	if t.Deleting {

@@ -215,6 +215,7 @@ func (g *grownTable) checkCalls() {
 		key   = `{"id": {"S": %[1]q}}`
 		query = `{"TableName": "items", "ExpressionAttributeValues": {":v": {"S": %[1]q}}, "KeyConditionExpression": `
 	)
+	g.do("Query", query+`"colour = :v", "IndexName": "colours"}`, "none") // a gateway reads the generations of all shards once
 	for _, c := range []struct {
 		name, operation, body string // the body has the IDs of two items
 		bound                 work
@@ -224,7 +225,7 @@ func (g *grownTable) checkCalls() {
 		{"a Scan page of 40 items", "Scan", `{"TableName": "items", "Limit": 40, "ExclusiveStartKey": ` + key + `}`, work{0, 10 * rangeReads}},
 		{"PutItem", "PutItem", `{"TableName": "items", "Item": ` + key + `}`, work{4, 6}}, // with a fence, if the first write has met a split
 		{"PutItem with an index", "PutItem", put, work{2, 3}},
-		{"Query of an index", "Query", query + `"colour = :v", "IndexName": "colours"}`, work{0, rangeReads + 2}},
+		{"Query of an index", "Query", query + `"colour = :v", "IndexName": "colours"}`, work{0, rangeReads + 3}}, // with the directory's version
 		{"a transaction", "TransactWriteItems", `{"ClientRequestToken": "t%[1]s", "TransactItems": [{"Put": ` + put + `},
 			{"Put": {"TableName": "items", "Item": {"id": {"S": %[2]q}}}}]}`, work{3, 6}},
 	} {

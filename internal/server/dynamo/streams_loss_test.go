@@ -16,12 +16,15 @@ import (
 )
 
 // startTwoGroups gives the upper half of the hash space to group 1, on the nodes 2 to 5.
-func startTwoGroups(t *testing.T) *testcluster.Cluster {
-	genesis := testcluster.Genesis(6)
+func startTwoGroups(t *testing.T) *testcluster.Cluster { return startSecondGroupOn(t, 2, 3, 4, 5) }
+
+// startSecondGroupOn is startTwoGroups for other nodes, in ascending order.
+func startSecondGroupOn(t *testing.T, nodes ...int) *testcluster.Cluster {
+	genesis := testcluster.Genesis(slices.Max(nodes) + 1)
 	genesis.Renewal, genesis.Settings = true, map[string]string{"rebalance": "off"}
 	genesis.Groups = []files.GenesisGroup{
 		{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Ranges{{Hi: directory.Space / 2}}},
-		{ID: 1, Nodes: []int{2, 3, 4, 5}, Ranges: directory.Ranges{{Lo: directory.Space / 2, Hi: directory.Space}}},
+		{ID: 1, Nodes: nodes, Ranges: directory.Ranges{{Lo: directory.Space / 2, Hi: directory.Space}}},
 	}
 	return testcluster.Start(t, genesis, node.Options{})
 }

@@ -49,8 +49,17 @@ func TestProtocol7Fixture(t *testing.T) {
 		c := restoreOnOneNode(t, dir, listSeries(t, dir, "series", 2)[1])
 		equal(t, allPairs(t, c.Dir, "default"), "motd=two")
 		equal(t, allPairs(t, c.Dir, "leases"), "leased=kept")
-		checkOrders(operate(t, c).dynamoGateway(testcluster.Tagma(t), "client"))
+		gateway := operate(t, c).dynamoGateway(testcluster.Tagma(t), "client")
+		gateway.enableTTL("orders")
+		checkOrders(gateway)
 	})
+}
+
+// enableTTL follows a restore, and fails unless that has turned off the TTL of some tables.
+func (g dynamoGateway) enableTTL(tables ...string) {
+	for _, table := range tables {
+		g.expect("UpdateTimeToLive", fmt.Sprintf(`{"TableName":%q,"TimeToLiveSpecification":{"AttributeName":"expires","Enabled":true}}`, table), `"Enabled":true`)
+	}
 }
 
 // checkOrders reads the fixture's DynamoDB table by its key and by both indexes, and then changes an indexed attribute.

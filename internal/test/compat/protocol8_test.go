@@ -31,7 +31,9 @@ func TestProtocol8Fixture(t *testing.T) {
 	})
 	t.Run("backup", func(t *testing.T) {
 		c := operate(t, restoreOnOneNode(t, Unpack(t, Protocol8), "backup"))
-		checkProtocol8Contents(c, c.dynamoGateway(c.tagma, "client"))
+		gateway := c.dynamoGateway(c.tagma, "client")
+		gateway.enableTTL("orders")
+		checkProtocol8Contents(c, gateway)
 	})
 }
 

@@ -31,12 +31,13 @@ func TestDynamoDBFixture(t *testing.T) {
 	})
 	t.Run("backup", func(t *testing.T) {
 		dir := Unpack(t, DynamoDB)
-		checkTables(t, operate(t, restoreOnOneNode(t, dir, listSeries(t, dir, "series", 2)[1])), dir)
+		checkTables(t, operate(t, restoreOnOneNode(t, dir, listSeries(t, dir, "series", 2)[1])), dir, "orders", "sessions")
 	})
 }
 
 // checkTables requires that a gateway of this build serves the tables of the fixture that is unpacked in fixture.
-func checkTables(t *testing.T, c *operated, fixture string) {
+// A restore has turned off the TTL of the tables in withoutTTL.
+func checkTables(t *testing.T, c *operated, fixture string, withoutTTL ...string) {
 	c.run("status", "--wait")
 	now, err := connect(t, c.Dir, "default").Now(t.Context())
 	check(t, err)
@@ -46,6 +47,7 @@ func checkTables(t *testing.T, c *operated, fixture string) {
 	}
 
 	gateway := c.dynamoGateway(c.tagma, "client")
+	gateway.enableTTL(withoutTTL...)
 	gateway.expect("ListTables", "{}", `["accounts","orders","sessions"]`)
 	gateway.expect("ListTagsOfResource", `{"ResourceArn":"arn:aws:dynamodb:us-east-1:111122223333:table/orders"}`, `[{"Key":"team","Value":"shop"}]`)
 	gateway.expect("DeleteTable", `{"TableName":"sessions"}`, "ValidationException") // it is protected

@@ -86,7 +86,7 @@ func (r *NewCluster) ApprovalFlags(cmd *cobra.Command) {
 
 // Describe says what becomes of the keys, the users, the placement and the revisions in a new cluster.
 func (r *NewCluster) Describe(s *node.Salvaged) []string {
-	notes := append([]string{}, slices.Concat(s.AccessNotes, s.PlacementNotes, r.exposureWarnings(s))...)
+	notes := append([]string{}, slices.Concat(s.AccessNotes, s.PlacementNotes, s.TableNotes, r.exposureWarnings(s))...)
 	if text := DescribeBump(s.Bump); text != "" {
 		notes = append(notes, text)
 		if s.Created != nil && !protocol.Has(s.Protocol(), protocol.RevisionGaps) && !s.Bump.Compact {

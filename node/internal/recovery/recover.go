@@ -172,7 +172,11 @@ type firstState struct {
 }
 
 // prepare makes the changes to the state that depend on no option.
-func (s firstState) prepare(ctx context.Context) error {
+func (w *clusterWriter) prepare(ctx context.Context) error {
+	s := w.state
+	if err := w.editTables(ctx); err != nil {
+		return err
+	}
 	if err := s.alignMachineVersions(ctx); err != nil {
 		return err
 	}
@@ -312,7 +316,7 @@ func (w *clusterWriter) createApproved(ctx context.Context) error {
 	if to.Rehearsal && !g.Recovered.Rehearsal {
 		return advice.Refuse("propose again with --rehearsal", "%s is not the proposal of a rehearsal, so clients would follow it", to.Proposals[0])
 	}
-	if err := s.prepare(ctx); err != nil {
+	if err := w.prepare(ctx); err != nil {
 		return err
 	}
 	if !s.startsAs(x) { // a proposal that keeps the revisions needs no flag
@@ -338,7 +342,7 @@ func (w *clusterWriter) successor(ctx context.Context, keys string, operators []
 	if old := w.state.Genesis.CreatedAt(); !created.After(old) { // clients follow only to a later genesis
 		created = old.Truncate(time.Second).Add(time.Second)
 	}
-	if err := w.state.prepare(ctx); err != nil {
+	if err := w.prepare(ctx); err != nil {
 		return nil, err
 	}
 	if err := w.bump(ctx, created); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -21,6 +22,7 @@ import (
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/restore"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 )
@@ -52,6 +54,8 @@ type GroupRecovery struct {
 	Revisions Revisions
 	// OnUnproven, unless it is nil, is called if the survivors' state is used although they could have made it up.
 	OnUnproven func()
+	// OnTableNote, unless it is nil, learns what changes in DynamoDB's tables that come from the backup.
+	OnTableNote func(text string)
 	// OnBump, unless it is nil, learns how the revisions jump. The warning is empty unless a jump may be missing for lack of the machine.
 	OnBump func(b machine.Bump, warning string)
 }
@@ -97,7 +101,8 @@ type refounding struct {
 	directory *directory.Snapshot // the cluster's current one
 	group     *directory.Group
 	survivors *fenced
-	saved     []*workcopy.Store // the open stores of the backup
+	saved     []*workcopy.Store  // the open stores of the backup
+	tables    restore.TableEdits // of what comes from there
 	successor *salvage.Successor
 	command   *directory.Refound
 }
@@ -203,6 +208,11 @@ func (r *refounding) collect(ctx context.Context, work string) error {
 		r.OnUnproven()
 	}
 	s := salvage.NewSuccessor(r.directory, g, own)
+	if r.Backup != "" { // it has all that is missing
+		if r.tables, err = restore.EditTables(ctx, saved, s.Missing); err != nil {
+			return err
+		}
+	}
 	for _, p := range saved.Parts {
 		if !s.Lacks(p.Ranges) {
 			continue
@@ -237,6 +247,12 @@ func (r *refounding) build(work string) (err error) {
 		r.OnBump(plan.Bump, plan.warning)
 	}
 	out.Bump, out.Bumper = plan.Bump, plan.bumper
+	out.Edit = func(p host.Plane) error { return r.tables.Apply(p, r.successor.Restored) }
+	if r.OnTableNote != nil {
+		for _, note := range r.tables.Notes {
+			r.OnTableNote(note)
+		}
+	}
 	r.command.Base, err = r.successor.Write(out)
 	return err
 }

@@ -18,6 +18,7 @@ type dataset struct {
 
 // leaf is a shard that has not split, or a whole keyspace, whose place is zero.
 type leaf struct {
+	name  string
 	place shard.Place
 	rows  machine.Rows
 }
@@ -30,7 +31,7 @@ func openDataset(source keyspaceSource, name string, isTable bool) (*dataset, er
 		return nil, err
 	}
 	if !isTable {
-		d.addLeaf(shard.Place{}, rows)
+		d.addLeaf(name, shard.Place{}, rows)
 		return d, nil
 	}
 	table, exists := readDescriptor(rows, name)
@@ -59,7 +60,7 @@ func (d *dataset) addShard(source keyspaceSource, keyspace string, place shard.P
 	raw, _ := rows.Get(headerKey)
 	h, grows := shard.Decode(raw)
 	if !grows || !h.IsPointer() || place.Depth == shard.MaxDepth {
-		d.addLeaf(place, rows)
+		d.addLeaf(keyspace, place, rows)
 		return nil
 	}
 	for side, child := range h.Children {
@@ -70,16 +71,13 @@ func (d *dataset) addShard(source keyspaceSource, keyspace string, place shard.P
 	return nil
 }
 
-func (d *dataset) addLeaf(place shard.Place, rows machine.Rows) {
-	l := &leaf{place, unguarded(rows)}
+func (d *dataset) addLeaf(name string, place shard.Place, rows machine.Rows) {
+	l := &leaf{name, place, unguarded(rows)}
 	d.leaves, d.byPlace[place] = append(d.leaves, l), l
 }
 
-// get returns nil for a key that does not exist.
-func (d *dataset) get(key []byte) (*kv.KV, error) {
-	if len(d.leaves) == 0 {
-		return nil, nil
-	}
+// leafOf returns the leaf that holds a key. The dataset must exist.
+func (d *dataset) leafOf(key []byte) *leaf {
 	var point shard.Point
 	if d.table.Roots > 0 {
 		point = d.table.Locate(key)
@@ -88,7 +86,15 @@ func (d *dataset) get(key []byte) (*kv.KV, error) {
 	for d.byPlace[place] == nil { // the leaves cover every point
 		place = place.Child(point.Bit(place.Depth))
 	}
-	reply, err := ask[kv.RangeReply](d.byPlace[place].rows, kv.Range{Interval: kv.Key(key)})
+	return d.byPlace[place]
+}
+
+// get returns nil for a key that does not exist.
+func (d *dataset) get(key []byte) (*kv.KV, error) {
+	if len(d.leaves) == 0 {
+		return nil, nil
+	}
+	reply, err := ask[kv.RangeReply](d.leafOf(key).rows, kv.Range{Interval: kv.Key(key)})
 	if err != nil || len(reply.KVs) == 0 {
 		return nil, err
 	}

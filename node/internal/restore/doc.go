@@ -36,6 +36,7 @@
 // A restore that would change no key, user or role does nothing. If the present data cannot be downloaded, everything counts
 // as different, and the restore goes on only if no users are at stake.
 // A restored table is also entered in its keyspace's list of tables, so that list needs no restore of its own.
+// A DynamoDB table loses its TTL (dynamodb.go), also when package recovery restores it (offline.go).
 // With an operator's key in an SSH agent, a restore causes two prompts, to connect and to approve, and a temporary key uploads.
 //
 // docs/internals/protocol/restores.md describes what the cluster does during a staged restore.

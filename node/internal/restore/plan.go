@@ -33,7 +33,7 @@ type restorePlan struct {
 	undated   bool               // the target's protocol version records no timestamps
 	access    accessFilter       // with nil, each keyspace gets its saved rows
 
-	editShard func(key, value []byte) []byte // unless nil, returns the value for each row of a table's shards
+	edits rowEdits // of a DynamoDB table's shards, by their names in the backup; may be nil
 
 	ordered bool // it has a table whose shards are in key order
 }

@@ -45,7 +45,9 @@ func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ driver, e
 	x.command.Cluster, x.command.Taken = s.Genesis.ID(), time.UnixMilli(s.Oldest()).UTC().Format(time.RFC3339)
 	p := &preparation{keyspaceRestore: x, saved: savedKeyspaces{state: s}, kind: cmp.Or(running.Kind, saved.Kind), downloads: downloads}
 	defer func() { err = cmp.Or(p.saved.close(), err, asowner.RemoveAll(work)) }()
-	p.checkSchema(ctx)
+	if err := p.editDynamoDB(); err != nil {
+		return nil, err
+	}
 	if err := p.makePlan(ctx, p.usualAccess()); err != nil {
 		return nil, err
 	}
@@ -98,7 +100,7 @@ func (p *preparation) usualAccess() accessFilter {
 
 // makePlan replaces the plan, and reads the directory and the states of the plan's keyspaces.
 func (p *preparation) makePlan(ctx context.Context, access accessFilter) error {
-	p.plan = restorePlan{spool: p.plan.spool, kind: p.kind, access: access, signable: p.plan.signable, undated: p.plan.undated, editShard: p.plan.editShard}
+	p.plan = restorePlan{spool: p.plan.spool, kind: p.kind, access: access, signable: p.plan.signable, undated: p.plan.undated, edits: p.plan.edits}
 	add, c := p.plan.addKeyspace, p.command
 	if c.Table {
 		add = p.plan.addTable

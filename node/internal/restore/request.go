@@ -60,6 +60,8 @@ type RestoredKeyspace struct {
 
 	PartialTransactions bool // see Salvaged
 
+	TableNotes []string // sentences about what the restore changes in a DynamoDB table
+
 	Foreign     wire.Digest // the cluster of the backup, if that is not the running one; otherwise zero
 	LaterBackup int64       // Time of a later backup that the running cluster has recorded of itself; 0: none
 

@@ -61,6 +61,8 @@ type keyspaceRestore struct {
 	upload  *upload // of that plan
 	result  RestoredKeyspace
 
+	stopsDeletions bool // the plan removes a DynamoDB table's TTL or its mark of deletion
+
 	earlier  *directory.StagedRestore // what meetRunning found at the end of its wait; nil if it did not wait
 	wasEmpty bool                     // the target was inspected, and had no data
 	compared comparison               // zero if the target was not compared with the backup

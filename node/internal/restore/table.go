@@ -51,8 +51,8 @@ func (p *restorePlan) addTable(ctx context.Context, saved keyspaceSource, home, 
 			if grows && bytes.Equal(key, headerKey) {
 				return h.Encode()
 			}
-			if p.editShard != nil {
-				return p.editShard(key, value)
+			if edited, found := p.edits[sources[i]][string(key)]; found {
+				return edited
 			}
 			return value
 		})

@@ -96,7 +96,7 @@ func (p *preparation) compareWith(ctx context.Context, present *savedKeyspaces) 
 // changesNothing reports whether the target is known to have the plan's keys and users already.
 // A restore would then only destroy the target's history.
 func (x *keyspaceRestore) changesNothing() bool {
-	return x.plan.editShard == nil && x.compared.sameKeys && (x.compared.sameRules || x.keepsOwnAccess)
+	return !x.stopsDeletions && x.compared.sameKeys && (x.compared.sameRules || x.keepsOwnAccess)
 }
 
 // listAllRights replaces a failed comparison, if the restore may do without it.

@@ -36,6 +36,8 @@ type Salvaged struct {
 	AccessNotes []string
 	// PlacementNotes are sentences about the nodes that it leaves out, and the labels and restrictions that it lacks.
 	PlacementNotes []string
+	// TableNotes are sentences about what a restore changes in DynamoDB's tables, such as turning off their TTL.
+	TableNotes []string
 	// FormerAddresses are those that nodes of the old cluster have had, ascending. They are set with Created.
 	FormerAddresses []string
 

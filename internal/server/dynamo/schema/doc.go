@@ -3,6 +3,7 @@
 //	Row          Key                                          Value
 //	Schema       m/                                           a [Table], as JSON
 //	Cut          m/, a stream's ID, a name such as "begin"    a [Cut]
+//	Generations  m/INDEXGENgenerations                        a [Cut]; see [IndexGenerationsRow]
 //	Item         i H P / S                                    the item; see package attr
 //	Index entry  x ID H P / S, then SHA-256 of the item's key  the key of the item's row
 //	Token        t, the token's hash, /                       a digest of the request, and the time

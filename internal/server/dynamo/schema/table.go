@@ -21,7 +21,7 @@ const (
 // Table is a table's schema. It does not change once it is stored or shared.
 type Table struct {
 	Format int `json:"format"`
-	// Version is random, and new in every schema that is stored.
+	// Version is random, and new in every schema that is stored. A restore may edit its end (restored.go).
 	Version string `json:"version"`
 	Name    string `json:"name"`
 	ID      string `json:"id"`
@@ -132,6 +132,8 @@ type Index struct {
 	// Exact says that each entry belongs to an item that has its key, so that a read need not check the item.
 	// A load drops it, and so do gateways of v0.7.
 	Exact bool `json:"exact,omitzero"`
+	// Rebuilds counts the recoveries after which it was built again.
+	Rebuilds int `json:"rebuilds,omitzero"`
 }
 
 // Index returns the index with a name, or nil.

@@ -20,10 +20,18 @@ func (t *Table) View(index string) (View, error) {
 	x := t.Index(index)
 	if index != "" && (x == nil || x.State == Deleting) {
 		return View{}, apierr.Invalid("The table does not have the specified index: %s", index)
+	} else if x != nil && x.State == Creating && x.Rebuilds > 0 {
+		return View{}, RebuildingError(index)
 	} else if x != nil && x.State == Creating {
 		return View{}, apierr.Invalid("Cannot read from backfilling global secondary index: %s", index)
 	}
 	return View{t, x}, nil
+}
+
+// RebuildingError refuses a read of an index that may lack items.
+func RebuildingError(index string) error {
+	return apierr.Invalid("Cannot read from backfilling index: %s. A recovery of the cluster may have lost writes, "+
+		"so a gateway that may write to the table rebuilds the index. Wait until the table and its indexes are ACTIVE.", index)
 }
 
 // Key returns the key by which the view is ordered.

@@ -129,8 +129,8 @@ func (s *Store) alter(ctx context.Context, name string, change func(*schema.Tabl
 
 // replacement returns the transaction that stores the table's next schema, which gets a new version.
 func (t *Table) replacement(next *schema.Table) kv.Txn {
-	next.Version = rand.Text()
-	return kv.Txn{Compares: []kv.Compare{t.unchanged()}, Then: []kv.Op{kv.Put{Key: schema.Row, Value: next.Encode()}}}
+	next.RenewVersion()
+	return kv.Txn{Compares: t.identical(), Then: []kv.Op{kv.Put{Key: schema.Row, Value: next.Encode()}}}
 }
 
 // Delete deletes a table, and returns its last schema. Once that is marked, any gateway finishes the deletion.

@@ -229,7 +229,7 @@ func (c *commit) parts(writes bool, held *memory.Hold) ([]client.Part, error) {
 		return parts, nil
 	}
 	for _, g := range c.guards {
-		add(g.table, kv.Txn{Compares: []kv.Compare{g.compare()}})
+		add(g.table, kv.Txn{Compares: g.compares()})
 	}
 	if len(routes) > MaxRoutes {
 		return nil, apierr.Invalid("The transaction needs %d partitions for its items, their index entries, its tables and its token, and the limit is %d. Use fewer items.", len(routes), MaxRoutes)

@@ -20,7 +20,6 @@ import (
 	"github.com/tagma-db/tagma/internal/test/readfault"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
@@ -94,7 +93,7 @@ func (d *doubt) rows() (keys []string) {
 	found, _, err := d.table.rows.Range(d.Context(), kv.Range{Interval: kv.Interval{Key: schema.Items.Key, End: []byte{0}}, KeysOnly: true})
 	d.must(err)
 	for _, pair := range found.KVs {
-		if pair.Key[0] != 'w' {
+		if pair.Key[0] != 'w' && !slices.Equal(pair.Key, schema.IndexGenerationsRow) {
 			keys = append(keys, string(pair.Key))
 		}
 	}
@@ -334,7 +333,7 @@ func TestMissingSchemaIsNoProofOfADeletion(t *testing.T) {
 }
 
 // The sweep has read the schema and the expired item before the restore, which keeps the revisions of both.
-func TestRunningSweepSparesATableThatIsRestoredWithoutTTL(t *testing.T) {
+func TestRunningSweepSparesATableThatIsRestored(t *testing.T) {
 	t.Parallel()
 	d := newDoubt(t)
 	d.put("expired", -time.Hour, nil)
@@ -343,7 +342,7 @@ func TestRunningSweepSparesATableThatIsRestoredWithoutTTL(t *testing.T) {
 	d.must(err)
 	restore := sync.OnceFunc(func() {
 		request := node.KeyspaceRestore{Backup: dir, Keyspace: d.keyspace, Table: "items", Replace: true}
-		if _, err := node.RestoreKeyspace(restorectx.WithoutTTL(t.Context()), d.operator(), request); err != nil {
+		if _, err := node.RestoreKeyspace(t.Context(), d.operator(), request); err != nil {
 			t.Error(err)
 		}
 	})

@@ -71,11 +71,11 @@ type guard struct {
 	fence *fence // nil: it compares the schema's row itself
 }
 
-func (g *guard) compare() kv.Compare {
+func (g *guard) compares() []kv.Compare {
 	if g.fence == nil {
-		return g.table.unchanged()
+		return g.table.identical()
 	}
-	return kv.ValueIs(g.fence.key, []byte(g.table.Schema.Version))
+	return []kv.Compare{kv.ValueIs(g.fence.key, []byte(g.table.Schema.Version))}
 }
 
 // renew follows a transaction whose compares have failed. If the guard was the cause, it gets one that will hold.
@@ -98,7 +98,7 @@ func (s *Store) renew(ctx context.Context, g *guard, end time.Time) error {
 	}
 	s.Pause(BeforeFence)
 	set := kv.Put{Key: g.fence.key, Value: []byte(g.table.Schema.Version)}
-	_, err := s.transact(ctx, g.table.rows.Part(kv.Txn{Compares: []kv.Compare{g.table.unchanged()}, Then: []kv.Op{set}}))
+	_, err := s.transact(ctx, g.table.rows.Part(kv.Txn{Compares: g.table.identical(), Then: []kv.Op{set}}))
 	if errors.Is(err, client.ErrNoSpace) || client.Unknown(err) { // deletes must work on a full disk, and the request itself has a known outcome
 		g.fence, err = nil, nil
 	}
@@ -120,6 +120,9 @@ func (s *Store) reloadGuard(ctx context.Context, g *guard) error {
 		return err
 	} else if t.Schema.Deleting {
 		return errHalfDeleted
+	}
+	if t.Schema.IndexesVerified() { // until the generations are stored, a loss of the writes that follow would go unnoticed
+		s.tasks.request(t.stored)
 	}
 	g.table = t
 	return nil

@@ -146,6 +146,9 @@ func (k *task) work(ctx context.Context) (record kv.Txn, _ error) {
 		id := x.ID
 		next.Indexes = slices.DeleteFunc(next.Indexes, func(other schema.Index) bool { return other.ID == id })
 	}
+	if following := next.Pending(); following != nil && following.State == schema.Creating && !following.Exact {
+		next.Settling = true // a rebuild takes one index after the other, and each must first lose its entries
+	}
 	return k.table.replacement(next), nil
 }
 
@@ -163,6 +166,9 @@ func (k *task) settle(ctx context.Context, next *schema.Table) error {
 	x := next.Pending()
 	if x == nil || x.State != schema.Creating || x.Exact || k.position.Job == jobOf(x) {
 		return nil
+	}
+	if err := k.beforeBuild(ctx); err != nil {
+		return err
 	}
 	x.Exact = true
 	return k.table.rows.Pages(ctx, kv.Range{Interval: x.Entries(), KeysOnly: true}, func(page kv.RangeReply, _ int64) error {

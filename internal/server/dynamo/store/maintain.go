@@ -111,6 +111,9 @@ func (s *Store) visit(ctx context.Context, stored string) error {
 	if t.Schema.Changing() {
 		s.launch(ctx, stored, indexTask, s.changeIndexes)
 	}
+	if s.generationsAreDue(t) {
+		s.launch(ctx, stored, generationsTask, s.followGenerations)
+	}
 	for _, w := range []sweep{expiredItems, expiredTokens, countedItems} {
 		if w.wanted(s, t) && t.sweeps.mayBeDue(w) {
 			s.launch(ctx, stored, w.name, func(ctx context.Context, stored string) error { return s.sweep(ctx, stored, w) })

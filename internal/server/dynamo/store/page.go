@@ -74,6 +74,9 @@ func (s *Store) ReadPage(ctx context.Context, r Range, yield func(attr.Map) erro
 	if r.View.Index != nil && r.Rows.Empty() {
 		return Page{}, s.checkIndex(ctx, r.Table, r.View.Index)
 	}
+	if r.View.Index != nil && !r.Table.Schema.IndexesVerified() {
+		s.refreshSurvey(r.Table) // so that it shares the round trips of the read
+	}
 	p := pageReader{Range: r, store: s, retry: newRetries(), yield: yield}
 	err := p.read(ctx)
 	if apierr.LacksMemory(err) && p.page.Scanned > 0 { // the next page has the rest
@@ -82,7 +85,7 @@ func (s *Store) ReadPage(ctx context.Context, r Range, yield func(attr.Map) erro
 	return p.page, err
 }
 
-// checkIndex fails if an index is no longer active or exact. Entries may then have been missing from an earlier read, or outdated.
+// checkIndex fails if an index is no longer active or exact, or was affected by a recovery. Entries may then have been missing from an earlier read, or outdated.
 // In the second case, Use repeats the read with the new schema.
 // It asks a quorum even after a stale read, because an old schema can be older than the entries, which are in other shards.
 func (s *Store) checkIndex(ctx context.Context, t *Table, index *schema.Index) error {
@@ -90,10 +93,11 @@ func (s *Store) checkIndex(ctx context.Context, t *Table, index *schema.Index) e
 	if err != nil {
 		return err
 	}
-	if x := now.Schema.Index(index.Name); x == nil || x.ID != index.ID || x.State != schema.Active || index.Exact && !x.Exact {
+	x := now.Schema.Index(index.Name)
+	if x == nil || x.ID != index.ID || x.State != schema.Active || index.Exact && !x.Exact || x.Rebuilds != index.Rebuilds {
 		return apierr.Invalid("The table does not have the specified index: %s", index.Name)
 	}
-	return nil
+	return s.checkGenerations(ctx, now, index.Name)
 }
 
 func (p *pageReader) read(ctx context.Context) error {

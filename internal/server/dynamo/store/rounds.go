@@ -153,7 +153,7 @@ func (r *rounds) ended(key int, stored, name string, err error) {
 	if choice == nil || choice.key != key || errors.Is(err, errLocked) {
 		return
 	}
-	if err == nil && name != visitTask {
+	if err == nil && name != visitTask && name != generationsTask { // those may have only read
 		choice.refusals = 0
 	}
 	if err != nil && choice.fail(err, len(r.stores)) {

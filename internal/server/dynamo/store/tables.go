@@ -20,6 +20,7 @@ import (
 type Table struct {
 	Schema    *schema.Table
 	revision  int64     // of the schema's row
+	value     []byte    // of that row
 	firstSeen time.Time // when this Store first read this version of the schema
 	asked     time.Time // when the read of the schema began
 	*handle
@@ -36,6 +37,7 @@ type handle struct {
 	sweeps    sweepTimes
 	cuts      cuts
 	counts    tableCounts
+	surveys   surveys
 	lossUnder atomic.Pointer[schema.Table] // the schema of the last NoteLoss
 	// periodChecked says that no shard has had too short a period for the stream; see restorePeriod.
 	periodChecked atomic.Bool
@@ -53,6 +55,11 @@ var schemaKey = kv.Key(schema.Row)
 
 // unchanged is the condition that the table still has this schema.
 func (t *Table) unchanged() kv.Compare { return kv.ModIs(schema.Row, t.revision) }
+
+// identical is unchanged for a write that must not outlast a restore, which edits the schema and keeps its revision.
+func (t *Table) identical() []kv.Compare {
+	return []kv.Compare{t.unchanged(), kv.ValueIs(schema.Row, t.value)}
+}
 
 // A Tagma table that is not a whole DynamoDB table counts as none.
 var (
@@ -113,7 +120,7 @@ func (s *Store) reload(ctx context.Context, h *handle) (*Table, error) {
 	if storedName(t.Schema.Name) != h.stored { // it was restored under another name
 		t.Schema.Name = h.stored
 	}
-	t.revision, t.firstSeen = pair.Mod, time.Now()
+	t.revision, t.value, t.firstSeen = pair.Mod, pair.Value, time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if known := s.tables[h.stored]; known != nil && known.handle == h && known.Schema.Version == t.Schema.Version {

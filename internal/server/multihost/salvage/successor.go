@@ -72,6 +72,8 @@ type Output struct {
 	Leases LeaseRestarter // nil if there are none
 	Bumper machine.Bumper // nil keeps the revisions
 	Bump   machine.Bump
+
+	Edit func(host.Plane) error // unless nil, it makes the first change to the rows that were taken
 }
 
 // Write stores the state durably, and returns its checkpoint.
@@ -79,6 +81,9 @@ func (s *Successor) Write(o Output) (state pbft.Checkpoint, err error) {
 	err = o.Remains.Plane().Fill(s.Base, o.Directory.Policy, s.Lossy)
 	for _, source := range o.Sources {
 		err = cmp.Or(err, source.Err()) // a failed read ends a scan silently
+	}
+	if err == nil && o.Edit != nil {
+		err = o.Edit(o.Remains.Plane())
 	}
 	if err == nil && s.Lossy && o.Logins != nil {
 		err = o.Remains.Plane().EditKeyspaces(o.Logins.EndLogins)
