@@ -131,6 +131,7 @@ package client
 //     internal/conn routes and sends the requests.
 //   - What the cluster supports: features.go, limits.go, versions.go.
 //   - Keys and ranges: kv.go, complete.go, pages.go, keyorder.go, lightreads.go, stale.go, tombstones.go, space.go.
+//     streamguard.go keeps compactions from trimming a stream.
 //   - Leases, locks and time: lease.go, lock.go, clock.go, times.go.
 //   - Watches and events: watch.go, follow.go, keyfeed.go, history.go, progress.go, events.go.
 //   - Transactions: transact.go, update.go and turn.go have the API, and txn*.go the attempts and their queues.

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func TestRedactLog(t *testing.T) {
@@ -43,11 +45,11 @@ func TestRedactLog(t *testing.T) {
 
 // Whatever a key is, the redacted log does not depend on it.
 func FuzzRedactLog(f *testing.F) {
-	for _, key := range []string{"ann", "a\" error=b\n", "\xff\\", "", "\u2028{"} {
+	for _, key := range []string{"ann", "a\" error=b\n", "\xff\\", "", "\u2028{", `time=t msg="a" key=b`, `{"msg":"a","key":["b"]}`} {
 		f.Add(key)
 	}
 	f.Fuzz(func(t *testing.T, key string) {
-		redactLog(key)
+		allocs.Decoder(t, allocs.Limit{Fixed: 256 << 10, PerByte: 512}, key, func(log string) { redactLog(log) })
 		if pebbleKey.MatchString(key) {
 			return // more is removed
 		}
