@@ -37,7 +37,7 @@ func rowsAfter(t *testing.T, steps string) machine.Rows {
 func datasetOf(table shard.Table, leaves map[shard.Place]machine.Rows) *dataset {
 	d := &dataset{table: table, byPlace: map[shard.Place]*leaf{}}
 	for place, rows := range leaves {
-		d.addLeaf(place, rows)
+		d.addLeaf("", place, rows)
 	}
 	return d
 }
