@@ -110,7 +110,7 @@ func openTables(ctx context.Context, c *Client) (open []catalog.OpenTable, _ err
 		return nil, err
 	}
 	for some := range slices.Chunk(listed, tablesAtOnce) {
-		tables, errs := make([]*Table, len(some)), make([]error, len(some))
+		tables, errs := make([]*catalog.OpenTable, len(some)), make([]error, len(some))
 		var asking sync.WaitGroup
 		together := fanout.With(ctx, len(some))
 		for i, name := range some {
@@ -121,7 +121,7 @@ func openTables(ctx context.Context, c *Client) (open []catalog.OpenTable, _ err
 			if errs[i] != nil {
 				return nil, errs[i]
 			} else if t != nil {
-				open = append(open, catalog.OpenTable{Name: t.name, DynamoDB: t.layout.ordered()})
+				open = append(open, *t)
 			}
 		}
 	}
@@ -129,7 +129,7 @@ func openTables(ctx context.Context, c *Client) (open []catalog.OpenTable, _ err
 }
 
 // tableIfOpen returns nil if a table has authentication, or does not exist. It asks the home, which is protected last.
-func tableIfOpen(ctx context.Context, c *Client, name string) (*Table, error) {
+func tableIfOpen(ctx context.Context, c *Client, name string) (*catalog.OpenTable, error) {
 	home, err := c.As("").tableHome(name)
 	if errors.Is(err, ErrTableArgument) { // the index has a key that is no table's
 		return nil, nil
@@ -140,6 +140,13 @@ func tableIfOpen(ctx context.Context, c *Client, name string) (*Table, error) {
 	t, err := openTable(ctx, name, home)
 	if errors.Is(err, ErrNoTable) || needsUser(err) {
 		return nil, nil
+	} else if err != nil {
+		return nil, err
 	}
-	return t, err
+	found := &catalog.OpenTable{Name: name, DynamoDB: t.layout.ordered()}
+	if !found.DynamoDB && t.layout.suitsDynamoDB() {
+		head, _ := t.readSchema(ctx) // it only selects the advice, and the table is open either way
+		found.DynamoDB = head != nil
+	}
+	return found, nil
 }
