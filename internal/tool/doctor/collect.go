@@ -126,7 +126,8 @@ func Collect(ctx context.Context, src Source) Facts {
 	if src.Client == nil || len(f.Vitals) == 0 || f.Vitals.CustomMachine() {
 		return f
 	}
-	f.AllKeyspaces, f.Security.OpenTables = complete, findOpenTables(ctx, src, listed)
+	f.AllKeyspaces = complete
+	listing.Go(func() { f.Security.OpenTables = findOpenTables(ctx, src, listed) })
 	f.Histories = health.Each(keyspaces, func(k health.Keyspace) History {
 		c := src.Client.Keyspace(k.Name).As(src.User)
 		h, err := readHistory(func(op kv.Op) (kv.Result, error) { return c.Execute(ctx, op) })
@@ -139,6 +140,7 @@ func Collect(ctx context.Context, src Source) Facts {
 		h.Blocked = s.Policy.Quotas.Blocking([]byte(k.Name)) != nil
 		return h
 	})
+	listing.Wait()
 	return f
 }
 

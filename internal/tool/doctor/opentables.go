@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -23,7 +24,7 @@ type OpenTables struct {
 
 // findOpenTables checks the keyspaces whose index of tables is among those listed, and src.Keyspace.
 func findOpenTables(ctx context.Context, src Source, listed []health.Keyspace) []OpenTables {
-	parents := []string{src.Keyspace}
+	parents := []string{cmp.Or(src.Keyspace, client.DefaultKeyspace)}
 	for _, k := range listed {
 		if parent, ok := strings.CutSuffix(k.Name, catalog.IndexSuffix); ok && parent != "" {
 			parents = append(parents, parent)
