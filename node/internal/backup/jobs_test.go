@@ -128,7 +128,9 @@ func TestRestoreOfATableUploadsToManyGroupsAtOnce(t *testing.T) {
 	full := filepath.Join(t.TempDir(), "full")
 	must(backup.Options{}.Full(t.Context(), operator, full))
 	requireJobs(t, "the restore of a table", count, func(ctx context.Context) error {
-		return errorOf(node.RestoreKeyspace(ctx, operator, node.KeyspaceRestore{Backup: full, Keyspace: "shop", Table: "orders", As: "copy"}))
+		r := node.KeyspaceRestore{Backup: full, Keyspace: "shop", Table: "orders", As: "copy"}
+		r.Reader = filepath.Join(operator.Dir, "..", "client") // which finds that there are no users to download
+		return errorOf(node.RestoreKeyspace(ctx, operator, r))
 	}, jobs.Verify, jobs.Checksum, jobs.Upload)
 }
 
