@@ -90,6 +90,10 @@ func writesAny(op kv.Op, match func(kv.Interval) bool) bool {
 		return match(kv.Key(op.Key))
 	case kv.DeleteRange:
 		return match(op.Interval)
+	case kv.Drop:
+		return match(allKeys)
+	case kv.As:
+		return writesAny(op.Op, match)
 	case kv.InTurn:
 		return writesAny(op.Op, match)
 	case kv.Txn:

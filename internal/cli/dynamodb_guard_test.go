@@ -43,6 +43,8 @@ func (d *dynamoTable) nativeWrites(name string) map[string]error {
 	_, _, errs["Route"] = route.Delete(ctx, kv.DeleteRange{Interval: kv.Key(schema.Row)})
 	shard := d.client.Keyspace(table.Keyspaces()[0])
 	_, _, errs["shard"] = shard.Delete(ctx, items)
+	_, errs["Drop of a shard"] = shard.Execute(ctx, kv.Drop{})
+	_, errs["As in a shard"] = shard.Execute(ctx, kv.As{User: "ann", Op: items})
 	_, errs["Transact in a shard"] = d.client.Transact(ctx, d.client.Part(kv.Txn{Then: []kv.Op{put}}), shard.Part(kv.Txn{Then: []kv.Op{put}}))
 	errs["Drop"] = table.Drop(ctx)
 	errs["DeleteTable"] = d.client.DeleteTable(ctx, name)

@@ -97,8 +97,9 @@ func TestInterruptedDeletionIsFinished(t *testing.T) {
 			w.must(err)
 		},
 		"without its schema's shard": func(w *world) {
-			table := w.table()
-			_, err := w.client.Keyspace(table.Keyspaces()[table.ShardOf(schema.Row)]).Execute(w.Context(), kv.Drop{Lock: true})
+			shard, err := w.table().Route(kv.Key(schema.Row))
+			w.must(err)
+			_, err = shard.Execute(w.Context(), kv.Drop{Lock: true})
 			w.must(err)
 		},
 	}

@@ -200,7 +200,9 @@ func TestDeletionIsFinishedOnProof(t *testing.T) {
 		d.must(err)
 	}
 	dropShard := func() {
-		_, err := d.healthy.client.Keyspace(d.table.rows.Keyspaces()[d.table.rows.ShardOf(schema.Row)]).Execute(t.Context(), kv.Drop{Lock: true})
+		shard, err := d.table.rows.Route(kv.Key(schema.Row))
+		d.must(err)
+		_, err = shard.Execute(t.Context(), kv.Drop{Lock: true})
 		d.must(err)
 	}
 	for name, run := range unattended {
