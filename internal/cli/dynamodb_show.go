@@ -18,20 +18,21 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// schemaPatience bounds the read of a schema from a table that is unlikely to have one. The schema's shard may be
-// down while the one that the command needs is not.
+// schemaPatience bounds the read of a schema from a table that is unlikely to have one, by a command that names plain
+// keys. The schema's shard may be down while the one that the command needs is not.
 const schemaPatience = 2 * time.Second
 
 // itemFinder lets a command that reads keys read the items of a DynamoDB table instead.
 type itemFinder struct {
 	raw      bool
 	keyspace string
+	patience time.Duration         // see schemaPatience; 0 for no bound
 	verify   *client.VerifyOptions // nil for a read from a quorum
 	warn     func(text string)
 }
 
 func (a *app) itemFinder() itemFinder {
-	return itemFinder{raw: a.raw, keyspace: a.keyspace, warn: func(text string) { a.warn(a.cmd, text) }}
+	return itemFinder{raw: a.raw, keyspace: a.keyspace, patience: schemaPatience, warn: func(text string) { a.warn(a.cmd, text) }}
 }
 
 // schemaOf returns nil if the command is to show the store's keys as they are.
@@ -46,10 +47,10 @@ func (f itemFinder) schemaOf(ctx context.Context, s store) (*schema.Table, error
 		}
 		return dynamoitems.SchemaOf(ctx, t)
 	}
-	if plumbing.Tables.IsOrdered(t) || f.keyspace == dynamo.DefaultKeyspace {
+	if f.patience == 0 || plumbing.Tables.IsOrdered(t) || f.keyspace == dynamo.DefaultKeyspace {
 		return read(ctx)
 	}
-	brief, cancel := context.WithTimeout(ctx, schemaPatience)
+	brief, cancel := context.WithTimeout(ctx, f.patience)
 	defer cancel()
 	found, err := read(brief)
 	if err == nil || ctx.Err() != nil || errors.Is(err, client.ErrNoTable) {
@@ -61,6 +62,11 @@ func (f itemFinder) schemaOf(ctx context.Context, s store) (*schema.Table, error
 
 // find returns nil unless the store has items. It then reads keys as a selection of items, and replaces them with their rows.
 func (f itemFinder) find(ctx context.Context, s store, keys *kv.Interval) (*dynamoitems.Selection, error) {
+	if t, isTable := s.(*client.Table); isTable {
+		if _, across := t.Route(*keys); across != nil || dynamoitems.IsJSONKey(string(keys.Key)) {
+			f.patience = 0 // the command needs every shard anyway, or is meant for an item
+		}
+	}
 	found, err := f.schemaOf(ctx, s)
 	if found == nil {
 		return nil, err

@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/kv"
 )
 
 const (
@@ -60,6 +62,7 @@ func TestGetAndDumpShowItems(t *testing.T) {
 		for command, want := range map[string]string{
 			"get " + penKey:                pen,
 			"get pen":                      pen,
+			"get pen --verified":           pen,
 			"get pe":                       "",
 			"get --prefix pe --limit 1":    pen,
 			"get --prefix in --keys-only":  inkKey + "\n\n",
@@ -77,6 +80,7 @@ func TestGetAndDumpShowItems(t *testing.T) {
 		if got := d.output("", "dump"+table); got != redPen+redInk && got != redInk+redPen {
 			t.Errorf("dump%s prints %q", table, got)
 		}
+		d.expect("", "get --prefix pe --verified"+table, exitUsage, "covers one partition")
 		d.expect("", "get a z"+table, exitUsage, "have no order")
 		d.expect("", `get {"name":{"S":"pen"}}`+table, exitUsage, `{"id":{"S":"..."}}`)
 		d.expect("\nget pen\n", "txn"+table, exitFailed, "is a DynamoDB table")
@@ -90,6 +94,20 @@ func TestGetAndDumpShowItems(t *testing.T) {
 	for key, want := range map[string]string{"7.0": both, `{"user":{"N":"7"}}`: both, second: second + "\n\n"} {
 		if got := d.output("", "get --keys-only "+key+table); got != want {
 			t.Errorf("get %s prints %q, want %q", key, got, want)
+		}
+	}
+}
+
+func TestSlowSchemaDoesNotTurnItemsIntoRows(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	d.createHashed("hashed")
+	table, err := d.client.Table(t.Context(), "hashed")
+	d.must(err)
+	finder := itemFinder{keyspace: "other", patience: time.Nanosecond, warn: func(text string) { t.Error(text) }}
+	for _, keys := range []kv.Interval{everything, kv.Prefix([]byte("pe")), kv.Key([]byte(penKey))} {
+		if items, err := finder.find(t.Context(), table, &keys); items == nil {
+			t.Errorf("%q selects no items: %v", keys, err)
 		}
 	}
 }

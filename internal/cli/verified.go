@@ -86,7 +86,9 @@ func (a *app) getVerified(ctx context.Context, c *client.Client, op kv.Range, fl
 			return err
 		}
 		op, add = itemPages(items, op, add)
-		if c, err = table.Route(op.Interval); err != nil {
+		if c, err = table.Route(op.Interval); err != nil && items != nil {
+			return usage("give an item's key or a partition key, or omit --verified", "a verified read of a DynamoDB table covers one partition")
+		} else if err != nil {
 			return err
 		}
 	}

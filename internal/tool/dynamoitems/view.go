@@ -19,6 +19,8 @@ type Selection struct {
 	// Rows has the items. Rows are ordered by a hash, so for a prefix it has all other items too; see Has.
 	Rows   kv.Interval
 	prefix []byte // of the partition key's Text
+
+	leftOut error // see LeftOut
 }
 
 // Select reads what a user has given as a key. That is an item's key in DynamoDB JSON, the same without the sort key,
@@ -26,7 +28,7 @@ type Selection struct {
 func Select(table *schema.Table, key string, isPrefix bool) (_ *Selection, err error) {
 	s := &Selection{Table: table, Rows: schema.Items}
 	switch {
-	case strings.HasPrefix(strings.TrimSpace(key), "{"):
+	case IsJSONKey(key):
 		s.Rows, err = rowsOfKey(table, []byte(key))
 	case isPrefix:
 		s.prefix = []byte(key)
@@ -35,6 +37,9 @@ func Select(table *schema.Table, key string, isPrefix bool) (_ *Selection, err e
 	}
 	return s, err
 }
+
+// IsJSONKey reports whether Select reads a key as DynamoDB JSON.
+func IsJSONKey(key string) bool { return strings.HasPrefix(strings.TrimSpace(key), "{") }
 
 // Filters reports whether Rows has items that are not selected.
 func (s *Selection) Filters() bool { return len(s.prefix) > 0 }
