@@ -134,7 +134,9 @@ func (e *Export) entry(f dataFile) string {
 // have no line, but the errors do. progress is told the bytes that were read.
 func (e *Export) Records(table *schema.Table, progress func(bytes int)) *records.Reader {
 	r := &exportReader{Export: e, table: table, progress: progress, left: e.files, checksum: md5.New()}
-	return records.NewReader(records.DynamoDB, r.next)
+	reader := records.NewReader(records.DynamoDB, r.next)
+	reader.Locate = r.locate
+	return reader
 }
 
 // exportReader is one pass over an export.
@@ -169,6 +171,15 @@ func (r *exportReader) next() (records.Pair, int64, error) {
 		}
 	}
 	return records.Pair{}, 0, io.EOF
+}
+
+// locate names the file of a record that was read. The files before the present one have matched their counts.
+func (r *exportReader) locate(number int64) string {
+	i := 0
+	for ; i < len(r.files)-max(len(r.left), 1) && number > r.files[i].items; i++ {
+		number -= r.files[i].items
+	}
+	return fmt.Sprintf("item %d of %s", number, r.data.join("data/"+r.files[i].name))
 }
 
 func (r *exportReader) begin(f dataFile) (err error) {

@@ -96,5 +96,13 @@ func (p pass) next(ctx context.Context) (Record, error) {
 	}
 	return record, Refuse(next+", or add --keep-last to keep only the last record of each key",
 		fmt.Sprintf("%s has the same key as an earlier one, %s, and a different value",
-			p.job.where(conflict.Other), p.job.where(conflict.First)))
+			p.where(conflict.Other), p.where(conflict.First)))
+}
+
+// where is Job.where, but also names the record's file if the input has several.
+func (p pass) where(r place) string {
+	if p.reader.Locate != nil {
+		return p.reader.Locate(r.Number)
+	}
+	return p.job.where(r)
 }

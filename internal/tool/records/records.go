@@ -149,6 +149,9 @@ var ErrItems = errors.New("the input has DynamoDB items, and the destination is 
 // Reader streams the records of one input.
 type Reader struct {
 	Format Format
+	// Locate, unless nil, says where a record that was read is in an input of several files.
+	Locate func(number int64) string
+
 	parser parser
 	number int64
 	limits func() (kv.Limits, error)
