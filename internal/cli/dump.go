@@ -19,8 +19,8 @@ import (
 
 const dumpHelp = `Dump writes one {"key":...,"value":...} object per line, sorted by key, for tagma
 load. Data that is not UTF-8 is written in base64 as "key64" and "value64".
-A key that has a lease or a TTL also gets "expires", which load restores. Only a client
-key that may write can read that time.
+A key that has a lease or a TTL also gets "expires", which load restores. With a
+read-only client key, that time is "unknown", and load takes such a key only if you edit it.
 All keys are read at one revision, so concurrent writes do not affect the output.
 With --table, that holds for each shard by itself, and with --consistent for the whole
 table: the output then has every transaction completely or not at all. To find such a
@@ -88,11 +88,16 @@ func (a *app) dumpCmd() *cobra.Command {
 					d.expiries = expiriesOf(s)
 				}
 				if t, ok := s.(*client.Table); ok && cursor != "" {
-					return d.dumpAtCursor(cmd.Context(), t, i, cursor)
+					err = d.dumpAtCursor(cmd.Context(), t, i, cursor)
 				} else if ok && revision == 0 {
-					return d.dumpTable(cmd.Context(), c, t, i, consistent, printCursor)
+					err = d.dumpTable(cmd.Context(), c, t, i, consistent, printCursor)
+				} else {
+					err = d.dump(cmd.Context(), c, s, kv.Range{Interval: i, Revision: revision})
 				}
-				return d.dump(cmd.Context(), c, s, kv.Range{Interval: i, Revision: revision})
+				if err == nil && d.items != nil {
+					return d.items.LeftOut()
+				}
+				return err
 			})
 		},
 	}
@@ -126,11 +131,6 @@ func expiriesOf(s store) *records.Expiries {
 			return 0, err
 		}
 		reply, _, err := replied[kv.LeaseReply](c.Execute(ctx, kv.TimeToLive{ID: id}))
-		if errors.Is(err, client.ErrDenied) {
-			cause, _ := advice.Split(err)
-			return 0, advice.Wrap(err, "use a client key that may write, or add --expiry=false if the dump will not be loaded",
-				"cannot read when key %.64q expires, so the dump is incomplete: %s", key, cause)
-		}
 		return time.Duration(reply.Left) * time.Millisecond, err
 	}
 	return e
@@ -139,22 +139,27 @@ func expiriesOf(s store) *records.Expiries {
 // pageWriter returns a function that writes a page of keys as JSON lines.
 func (a dumper) pageWriter(ctx context.Context, out io.Writer) func(kv.RangeReply, int64) error {
 	if a.items != nil {
-		return a.items.PageWriter(out, a.notice)
+		return a.items.PageWriter(out)
 	}
 	var line []byte
 	return func(page kv.RangeReply, _ int64) (err error) {
 		var times []time.Time
 		if a.expiries != nil {
-			if times, err = a.expiries.Of(ctx, page.KVs); err != nil {
-				return err
-			}
+			times, err = a.expiries.Of(ctx, page.KVs)
+		}
+		readOnly := errors.Is(err, client.ErrDenied) // leases are read through consensus
+		if err != nil && !readOnly {
+			return err
 		}
 		for i, pair := range page.KVs {
-			var expires time.Time
-			if a.expiries != nil {
-				expires = times[i]
+			switch {
+			case a.expiries == nil || pair.Lease == 0:
+				line = records.AppendLine(line[:0], pair.Key, pair.Value)
+			case readOnly:
+				line = records.AppendUnknownExpiry(line[:0], pair.Key, pair.Value)
+			default:
+				line = records.AppendExpiring(line[:0], pair.Key, pair.Value, times[i])
 			}
-			line = records.AppendExpiring(line[:0], pair.Key, pair.Value, expires)
 			if _, err := out.Write(line); err != nil {
 				return err
 			}

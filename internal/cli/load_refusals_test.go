@@ -101,6 +101,28 @@ func TestSecondFullExportIsRefused(t *testing.T) {
 	d.requireItems(table, redPen+redInk)
 }
 
+func TestRepeatedKeyOfAnExportIsNamedWithItsFile(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	d.export("export", "FULL_EXPORT", redInk, "", redPen, redInk+bluePen)
+	data := filepath.Join(d.work, "export", "data")
+	d.expect("", "load $W/export"+d.createColoured("first"), exitFailed,
+		"item 2 of "+data+"/3.json.gz has the same key as an earlier one, item 1 of "+data+"/2.json.gz,")
+}
+
+func TestDumpFailsIfItLeavesOutARow(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	items := d.output("", "dump $T")
+	d.output("", "put i stray --raw $T")
+	for _, line := range []string{"dump $T", "dump --consistent $T"} {
+		code, stdout, stderr := tagma(t, "", d.words(line)...)
+		if code != exitFailed || stdout != items || !strings.Contains(stderr, `leaves out rows that are not items, first "i"`) {
+			t.Errorf("%s: exit code %d, %q and %q", line, code, stdout, stderr)
+		}
+	}
+}
+
 // The table is deleted after the last row, so the load cannot make the gateways read its schema again.
 func TestLoadOfRowsFailsIfItsLastStepDoes(t *testing.T) {
 	t.Parallel()
@@ -144,7 +166,12 @@ func TestDumpIntoLoadKeepsExpiry(t *testing.T) {
 			t.Errorf("%s prints %s and %s", line, permanent, session)
 		}
 	}
-	d.expect("", "dump --timeout 1m --dir $W/reader", exitFailed, `cannot read when key "session" expires`)
+	unknown := d.output("", "dump --timeout 1m --dir $W/reader")
+	if unknown != `{"key":"permanent","value":"1"}`+"\n"+`{"key":"session","value":"1","expires":"unknown"}`+"\n" {
+		t.Errorf("a read-only key dumps %s", unknown)
+	}
+	d.writeFile("unknown", []byte(unknown))
+	d.expect("", "load $W/unknown --keyspace other", exitFailed, `line 2 is invalid: "expires" is "unknown", because`)
 	if got := d.output("", "dump --expiry=false --timeout 1m --dir $W/reader"); strings.Count(got, `"value":"1"}`) != 2 {
 		t.Errorf("without expiry, the dump is %s", got)
 	}

@@ -3,15 +3,15 @@ package dynamoitems
 import (
 	"io"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/kv"
 )
 
 // PageWriter returns a function that writes the selected items among pages of Rows as the lines of a full export.
-// Like a scan, it skips a row that is no item. notice is told of the first.
-func (s *Selection) PageWriter(out io.Writer, notice func(format string, args ...any)) func(kv.RangeReply, int64) error {
+// It skips a row that is no item, so that a damaged table still gives up the others; see LeftOut.
+func (s *Selection) PageWriter(out io.Writer) func(kv.RangeReply, int64) error {
 	var line []byte
-	warned := false
 	return func(page kv.RangeReply, _ int64) error {
 		for _, pair := range page.KVs {
 			if !s.Has(pair.Key) {
@@ -19,10 +19,10 @@ func (s *Selection) PageWriter(out io.Writer, notice func(format string, args ..
 			}
 			item, err := s.Table.DecodeItem(pair.Key, pair.Value)
 			if err != nil {
-				if !warned {
-					notice("warning: the dump leaves out rows that are not items, first %.64q: %v", pair.Key, err)
+				if s.leftOut == nil {
+					s.leftOut = advice.Refuse("read such rows with `tagma dump --raw`, and repair or delete them with --raw",
+						"the dump has all items, but leaves out rows that are not items, first %.64q: %v", pair.Key, err)
 				}
-				warned = true
 				continue
 			}
 			line = append(item.AppendSortedJSON(append(line[:0], `{"Item":`...)), "}\n"...)
@@ -33,6 +33,9 @@ func (s *Selection) PageWriter(out io.Writer, notice func(format string, args ..
 		return nil
 	}
 }
+
+// LeftOut returns an error if a PageWriter has skipped a row.
+func (s *Selection) LeftOut() error { return s.leftOut }
 
 // AppendChange appends the put of a row as a line of an incremental export. Unlike those of a full one, such lines
 // may repeat a key. It reports false, and appends nothing, if the row is no item.

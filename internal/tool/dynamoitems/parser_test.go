@@ -3,7 +3,6 @@ package dynamoitems
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -27,9 +26,9 @@ func sample(t testing.TB, name string) string {
 	return string(text)
 }
 
-// dumpAll returns the records as dump writes them, with a line for each delete and warning, up to the first error.
+// dumpAll returns the records as dump writes them, with a line for each delete, up to the first error.
 func dumpAll(r *records.Reader, out *bytes.Buffer) (string, error) {
-	write := (&Selection{Table: table}).PageWriter(out, func(format string, args ...any) { fmt.Fprintf(out, format, args...) })
+	write := (&Selection{Table: table}).PageWriter(out)
 	for {
 		record, err := r.Next()
 		switch {

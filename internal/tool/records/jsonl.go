@@ -21,7 +21,7 @@ import (
 
 // A line of load and dump is one JSON object: {"key":"…","value":"…"} where
 // both are UTF-8, and with "key64" or "value64" in base64 for what is not.
-// A key that expires may also have "expires", a time of RFC 3339.
+// A key that expires may also have "expires", a time of RFC 3339 or "unknown".
 // One pair has one line: dumps of equal stores are equal bytes.
 
 const hexDigits = "0123456789abcdef"
@@ -31,12 +31,24 @@ func AppendLine(b, key, value []byte) []byte { return AppendExpiring(b, key, val
 
 // AppendExpiring is AppendLine for a pair that expires, unless the time is zero. It rounds up to a millisecond.
 func AppendExpiring(b, key, value []byte, expires time.Time) []byte {
-	b = appendField(append(b, '{'), "key", key)
-	b = appendField(append(b, ','), "value", value)
+	b = appendPair(b, key, value)
 	if !expires.IsZero() {
 		b = expires.Add(time.Millisecond-1).UTC().AppendFormat(append(b, `,"expires":`...), `"2006-01-02T15:04:05.000Z"`)
 	}
 	return append(b, '}', '\n')
+}
+
+// unknownExpiry is the "expires" of a key whose lease could not be read. No release loads it, so none makes the key permanent.
+const unknownExpiry = "unknown"
+
+// AppendUnknownExpiry is AppendLine for a pair that expires at a time that is not known.
+func AppendUnknownExpiry(b, key, value []byte) []byte {
+	return append(appendPair(b, key, value), `,"expires":"`+unknownExpiry+"\"}\n"...)
+}
+
+func appendPair(b, key, value []byte) []byte {
+	b = appendField(append(b, '{'), "key", key)
+	return appendField(append(b, ','), "value", value)
 }
 
 func appendField(b []byte, name string, value []byte) []byte {
@@ -190,6 +202,9 @@ func parseObject(text []byte, format Format) (Pair, error) {
 // parseExpiry requires a time zone, because a guess could be wrong by hours.
 func parseExpiry(content json.Token) (time.Time, error) {
 	text, _ := content.(string)
+	if text == unknownExpiry {
+		return time.Time{}, errors.New(`"expires" is "unknown", because a read-only client key made the dump (write a time there, or remove the field to make the key permanent)`)
+	}
 	for _, zone := range []string{"Z07:00", "Z0700", "Z07"} { // as RFC 3339, strftime and SQL write it
 		if expires, err := time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1)); err == nil && !expires.IsZero() {
 			return expires, nil
