@@ -37,3 +37,15 @@ func FuzzShownKeySelectsItsRow(f *testing.F) {
 		}
 	})
 }
+
+func TestPrefixSelectsOnlyByTheStartOfAPartitionKey(t *testing.T) {
+	row, err := table.RowOfKey(attr.Map{"id": attr.String("pen")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for prefix, want := range map[string]bool{"": true, "pe": true, "pen": true, "en": false, "pens": false} {
+		if s, err := Select(table, prefix, true); err != nil || s.Has(row) != want {
+			t.Errorf("prefix %q: want %t (%v)", prefix, want, err)
+		}
+	}
+}
