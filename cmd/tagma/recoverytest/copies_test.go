@@ -166,6 +166,7 @@ func TestNoCopyLetsAnybodyReadMore(t *testing.T) {
 	if made := s.glob("new/client*"); len(made) > 0 || strings.Contains(s.exits(0, "client-1", "client ls --dir new"), "spare") {
 		t.Errorf("the new cluster has spare keys, in %v", made)
 	}
+	s.exits(1, "after a restore the old ones still work", "get public --dir new")
 	s.visitor = testcluster.Connect(s, client.Options{Genesis: s.genesis("new/node-0"), Key: s.nodes.Key("client-1"), Timeout: patience})
 	s.requireReads(bobAndRoot, "shop", "")
 	s.requireReads(bobAndRoot, "shop", "orders")

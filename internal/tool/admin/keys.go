@@ -94,8 +94,12 @@ func KeyUse(dir string, known *directory.Copy, key auth.PublicKey) directory.Key
 	return use
 }
 
-// NoCluster is the error for a --dir that has no genesis.
+// NoCluster is the error for a --dir that has no genesis, or that of a restored cluster, which has no client.
 func NoCluster(dir string) error {
+	if files.Exists(filepath.Join(dir, "operator"), client.GenesisFile) && !files.HasKey(filepath.Join(dir, "client")) {
+		return advice.Refuse("name a client's directory with --dir; after a restore the old ones still work, and `tagma client add` makes a new one",
+			"%s has no client key", dir)
+	}
 	return advice.Refuse("run `tagma demo`, or name the directory with --dir or TAGMA_DIR", "there is no cluster in %s", dir)
 }
 
