@@ -72,7 +72,7 @@ func TestConvictionOutlastsRestoresAndRebuilds(t *testing.T) {
 		{"rebuilt", "recover quorum --from old/node-1 --from old/node-2 --from old/node-3 --from old/node-4 --yes", directory.EndedByRemoval},
 		{"pardoned", "restore late --pardon " + old.Address + named, directory.EndedByPardon},
 	} {
-		c.exits(0, "convicted of lying", step.line+" --dir "+step.dir)
+		c.exits(0, "convicted of lying", step.line+" --spare-keys --dir "+step.dir)
 		c.start(step.dir + "/node-*")
 		s := c.requireRecord(step.dir, old)
 		listed := slices.ContainsFunc(s.Nodes, func(n *directory.Node) bool { return n.Address == old.Address })

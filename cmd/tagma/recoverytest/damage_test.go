@@ -96,7 +96,7 @@ func TestDamageIsAcceptedBesideAConvictedSurvivor(t *testing.T) {
 	c.damageLargeValues([2]int{3, 3})
 	const line = "recover quorum --from old/node-1 --from old/node-2 --from old/node-3 --accept-damage"
 	c.exits(0, `loses key "large-3"`, line)
-	c.exits(0, "too few logs of groups [1]", line+" --dir new --yes")
+	c.exits(0, "too few logs of groups [1]", line+" --spare-keys --dir new --yes")
 	c.start("new/node-*")
 	c.requireRecord("new", old)
 }

@@ -48,6 +48,7 @@ type rollback struct {
 var (
 	bothMachines = []appKind{keyspaceApp, serviceApp}
 	startsEmpty  = map[appKind]string{keyspaceApp: "the keyspace starts empty", serviceApp: "the keyspace starts empty"}
+	keepsUsers   = map[appKind]string{keyspaceApp: "the target keeps its users", tableApp: "the target keeps its users"}
 )
 
 const allFour = "--from old/node-0 --from old/node-1 --from old/node-2 --from old/node-3"
@@ -63,17 +64,16 @@ var rollbacks = []rollback{
 		commands: []string{"restore monday --spare-keys --dir new --operator old/operator --propose restore.txt",
 			"proposal sign restore.txt --dir old/operator", "restore monday --dir new --proposal restore.txt"}},
 	{name: "restore of a keyspace", apps: bothMachines, nodes: 1, boundary: backUp,
-		commands: []string{"restore monday --keyspace a --yes"}},
+		commands: []string{"restore monday --keyspace a --yes"}, noRights: keepsUsers},
 	{name: "restore of a deleted keyspace", apps: bothMachines, nodes: 1, boundary: backUp,
 		commands: []string{"keyspace delete a --yes", "restore monday --keyspace a --yes"}},
 	{name: "restore that deletes first", apps: []appKind{keyspaceApp}, nodes: 1, protocol: 3, boundary: backUp,
-		commands: []string{"restore monday --keyspace a --yes"}},
+		commands: []string{"restore monday --keyspace a --yes"}, noRights: keepsUsers},
 	{name: "restore of a table", apps: []appKind{tableApp}, nodes: 1, boundary: backUp,
-		commands: []string{"restore monday --keyspace a --table orders --yes"}},
+		commands: []string{"restore monday --keyspace a --table orders --yes"}, noRights: keepsUsers},
 	{name: "restore of a snapshot", apps: []appKind{keyspaceApp}, nodes: 1,
 		boundary: func(r *trial) { r.tagma("snapshot save monday.db --keyspace a") },
-		commands: []string{"keyspace delete a --yes", "restore monday.db --keyspace unused"}, movesTo: "unused",
-		noRights: map[appKind]string{keyspaceApp: "a snapshot has no users"}},
+		commands: []string{"keyspace delete a --yes", "restore monday.db --keyspace unused"}, movesTo: "unused"},
 
 	{name: "repair from a lagging survivor", apps: bothMachines, nodes: 8,
 		absent: "6", boundary: stopNodes("7"), disaster: leaveOnlyNode7,
@@ -328,7 +328,7 @@ func (r *trial) requireRevocation() {
 	}
 }
 
-var returningRights = regexp.MustCompile(`users.* return|the restore includes.* user`)
+var returningRights = regexp.MustCompile(`users.* return|the restore includes.* user|users need a password`)
 
 func (r *trial) requireReturningRightsNamed(told string) {
 	if why := r.row.noRights[r.kind]; why != "" && r.app.hasRevokedUser() {

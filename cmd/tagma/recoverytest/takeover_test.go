@@ -19,7 +19,7 @@ func TestCopyDoesNotTakeTheSeriesOfARunningCluster(t *testing.T) {
 	const backup, refusal = "backup --incremental ", "since this cluster was restored"
 	o.tagma(backup + "series")
 	o.tagma(backup + seriesURL)
-	o.tagma("restore series --dir copy --operator old/operator --node " + testport.Address(t))
+	o.tagma("restore series --spare-keys --dir copy --operator old/operator --node " + testport.Address(t))
 	o.start("copy/node-*")
 	restored := o.genesis("copy/client").CreatedAt()
 	testcluster.Await(t, func() error {
