@@ -152,7 +152,7 @@ func (c *loss) run(nodes int, pair []int) {
 	case "root_lost":
 		c.Kill(left...)
 		stopLoad()
-		c.rebuildCluster(strings.Fields(plan.Next)[1:], nodes)
+		c.rebuildCluster(append(strings.Fields(plan.Next)[1:], "--spare-keys"), nodes)
 	case "planned":
 		c.repairGroups(strings.Fields(plan.Next)[1:])
 		fallthrough

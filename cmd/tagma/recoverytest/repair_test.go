@@ -126,7 +126,7 @@ func TestRecoverQuorumDuringAMove(t *testing.T) {
 	c.exits(0, "revisions continue after", "recover quorum --from old/node-0 --from old/node-1 --accept-empty --spare-keys --dir half --yes")
 	c.check(errors.Join(os.RemoveAll(c.path("old/node-2")), os.RemoveAll(c.path("old/node-3"))))
 	c.exits(1, "recover quorum --from old/node-0", "recover --yes --timeout 1s")
-	c.exits(0, "every acknowledged write is in it", c.next("root_lost"))
+	c.exits(0, "every acknowledged write is in it", c.next("root_lost")+" --spare-keys")
 	c.start("old-recovered/node-*")
 	x = c.client("old-recovered")
 	c.requireCounter(x, inFirst, 2, 2)
