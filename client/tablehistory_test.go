@@ -37,6 +37,41 @@ func TestStreamOfOneShardStopsACompaction(t *testing.T) {
 	})
 }
 
+// Without a stream, it would compact past the deletion, which is a record.
+func TestDefragmentAtTheQuotaKeepsAStream(t *testing.T) {
+	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
+		s, ctx, key := startSites(t, network, testcluster.Genesis(1), 0), t.Context(), kv.Key([]byte("k"))
+		c, hooks := testcluster.Connect(t, s.Options), tablehooks.Registered[*client.Client, *client.Table]()
+		table, err := c.CreateTable(ctx, "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 1}})
+		s.must(err)
+		route, err := table.Route(key)
+		s.must(err)
+		s.put(route, "k", "v")
+		_, revision, err := route.Delete(ctx, kv.DeleteRange{Interval: key})
+		s.must(err)
+		s.must(route.Compact(ctx, revision))
+		s.must(hooks.HoldHistory(ctx, table, 24*time.Hour))
+		operator := s.Options
+		operator.Key = s.Key("operator")
+		s.Submit(testcluster.Admin(t, operator), &directory.Configure{Name: "keyspace-quota", Value: "1"})
+		if _, _, err := route.Put(ctx, kv.Put{Key: key.Key}); !errors.Is(err, client.ErrQuota) {
+			t.Fatalf("a put gives %v", err)
+		}
+
+		expectCompacted := func(want int64) {
+			t.Helper()
+			if now, err := route.Execute(ctx, kv.GetHistory{}); err != nil || now.Revision != want || now.Reply.(kv.HistoryReply).Compacted != want {
+				t.Errorf("want revision %d, and the shard has %+v, %v", want, now, err)
+			}
+		}
+		_, _, err = client.ControlPlane{Client: c}.DefragmentTable(ctx, table)
+		s.must(err)
+		expectCompacted(revision)
+		s.must(hooks.TrimStream(ctx, table))
+		expectCompacted(revision + 1)
+	})
+}
+
 func TestNoCallTrimsAStream(t *testing.T) {
 	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
 		s, ctx, key := startSites(t, network, testcluster.Genesis(1), 0), t.Context(), kv.Key([]byte("k"))
