@@ -110,6 +110,62 @@ func TestRestoreOfATableStopsItsDeletions(t *testing.T) {
 	}
 }
 
+// The sweep has read an expired item, and the restore keeps that item's revision.
+func TestSlowSweepSparesARestoredTable(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	g := newWorld(t, testcluster.Start(t, testcluster.Genesis(1), node.Options{})).gateway()
+	g.create(1, false)
+	g.do("UpdateTimeToLive", enableTTL)
+	g.editSchema(func(s *schema.Table) { s.Settling = false }) // or a task would replace the version
+	_, _, err := g.table().Delete(t.Context(), kv.DeleteRange{Interval: schema.Fences})
+	g.must(err)
+	g.putExpired("expired")
+	restore := g.backUp()
+
+	deletion := g.breakAt(1, store.BeforeCommit)
+	g.maintain()
+	deletion.await()
+	restore()
+	end := g.breakAt(1, store.AfterSweep)
+	deletion.resume()
+	end.await()
+	end.resume()
+	if g.get("expired") == nil {
+		t.Error("the sweep has deleted a restored item")
+	}
+}
+
+// The backup is from between a loss of writes and the rebuild.
+func TestRestoreDoesNotVouchForADoubtfulIndex(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	g := newWorld(t, testcluster.Start(t, testcluster.Genesis(1), node.Options{})).gateway()
+	g.create(1, true)
+	g.put("a", "red")
+	restore := g.backUp()
+	g.put("b", "red")
+	restore()
+	g.editSchema(func(s *schema.Table) { s.SetIndexesVerified(false) })
+	_, _, err := g.table().Delete(t.Context(), kv.DeleteRange{Interval: g.schema().Indexes[0].Entries()})
+	g.must(err)
+	restore = g.backUp()
+	g.put("c", "red")
+	restore()
+
+	const scan = `{"TableName": "items", "IndexName": "colours"}`
+	g.expect("ValidationException", "Scan", scan)
+	g.maintain()
+	var a answer
+	testcluster.Until(t, "the index serves again", func() bool {
+		a = g.try("Scan", scan)
+		return a.Code == ""
+	})
+	if a.Count != 1 {
+		t.Errorf("the index has %d items", a.Count)
+	}
+}
+
 func TestRestoreOfAClusterStopsTheDeletionsOfItsTables(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
