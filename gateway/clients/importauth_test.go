@@ -55,7 +55,7 @@ func (m *migration) accounts() {
 	back := open(m.T, startEtcdIn(m.T, dir))
 	_, err = back.Get(m.ctx, "k")
 	wantError(m.T, err, "user name is empty")
-	for _, password := range []string{"", "new"} {
+	for _, password := range []string{"", "new", "back"} {
 		_, err = back.Authenticate(m.ctx, "reader", password)
 		wantError(m.T, err, "authentication failed")
 	}

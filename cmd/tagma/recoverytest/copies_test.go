@@ -152,6 +152,7 @@ func TestNoCopyLetsAnybodyReadMore(t *testing.T) {
 			s.requireReads(bobAndRoot, "shop", table)
 		}
 		s.tagma(restoreLine(backup, "") + " --as " + backup)
+		s.exits(1, "not logged in", "get secret --user root --keyspace "+backup) // as it is in the original
 		s.requireReads(bobAndRoot, backup, "")
 		s.tagma(restoreLine(backup, "orders") + " --as " + backup)
 		s.requireReads(bobAndRoot, "shop", backup)
@@ -170,6 +171,10 @@ func TestNoCopyLetsAnybodyReadMore(t *testing.T) {
 	s.visitor = testcluster.Connect(s, client.Options{Genesis: s.genesis("new/node-0"), Key: s.nodes.Key("client-1"), Timeout: patience})
 	s.requireReads(bobAndRoot, "shop", "")
 	s.requireReads(bobAndRoot, "shop", "orders")
+
+	// The operator's directory is enough to get a client.
+	s.tagma("client add --out new/client --name new-client --dir new")
+	s.tagma("get k --dir new")
 }
 
 // copySnapshots requires users who are locked, and who have their former rights once they get a password.
@@ -183,7 +188,12 @@ func (s protectedShop) copySnapshots() {
 			s.cli.Stdin(user+"\n").Expect(0, "", "user", "passwd", user, "--user", kv.Root, "--keyspace", keyspace)
 		}
 		s.requireReads(bobAndRoot, keyspace, "")
+		if _, err := s.visitor.Keyspace(keyspace).As("bob").Execute(s.Context(), kv.Put{Key: []byte("public")}); !errors.Is(err, kv.CodeDenied) {
+			s.Errorf("a write of a reader in keyspace %q: %v", keyspace, err)
+		}
 	}
+	s.tagma("role add own --keyspace open-with-roles")
+	s.exits(1, "has its own users or roles", "restore shop.db --keyspace open-with-roles")
 }
 
 func (s protectedShop) dumpAndLoad() {

@@ -9,6 +9,15 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
+func TestOnlyRootGetsThePasswordOfAnExport(t *testing.T) {
+	x := accountExport{rootHash: []byte("hash")}
+	for name, want := range map[string]string{kv.Root: "hash", "admin": ""} {
+		if got := x.userRecord(name, []string{kv.Root}).Password; string(got) != want {
+			t.Errorf("user %s has the password %q, want %q", name, got, want)
+		}
+	}
+}
+
 func TestPermissionsKeepTheirMeaning(t *testing.T) {
 	a, b := []byte("a"), []byte("b")
 	got := permissionsOf(&authpb.Role{KeyPermission: []*authpb.Permission{
