@@ -39,22 +39,24 @@ Of a DynamoDB table, dump writes one {"Item":...} line for each item, in no orde
 
 ` + atHelp
 
+const dumpExamples = `  tagma dump > backup.jsonl
+  tagma dump --prefix users/ | wc -l
+  tagma dump --table accounts --consistent > accounts.jsonl
+  tagma dump --table accounts --at 2026-03-01T14:05:00Z > before.jsonl
+  tagma dump --keyspace dynamodb --table orders > items.jsonl
+  tagma dump | tagma load - --dir ./other`
+
 func (a *app) dumpCmd() *cobra.Command {
 	var prefix, cursor, format string
 	var revision int64
 	var at timeFlag
 	var consistent, printCursor, expiry bool
 	cmd := &cobra.Command{
-		Use:   "dump",
-		Short: "Export all key-value pairs as JSON lines",
-		Long:  dumpHelp,
-		Example: `  tagma dump > backup.jsonl
-  tagma dump --prefix users/ | wc -l
-  tagma dump --table accounts --consistent > accounts.jsonl
-  tagma dump --table accounts --at 2026-03-01T14:05:00Z > before.jsonl
-  tagma dump --keyspace dynamodb --table orders > items.jsonl
-  tagma dump | tagma load - --dir ./other`,
-		Args: args(0, 0, "no arguments"),
+		Use:     "dump",
+		Short:   "Export all key-value pairs as JSON lines",
+		Long:    dumpHelp,
+		Example: dumpExamples,
+		Args:    args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			i, err := interval([]string{prefix}, true, false)
 			if err != nil {

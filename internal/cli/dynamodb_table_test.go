@@ -94,13 +94,6 @@ func (d *dynamoTable) expect(stdin, line string, code int, want string) string {
 	return stderr
 }
 
-func (d *dynamoTable) expectNoWarning(stdin, line string) {
-	d.Helper()
-	if stderr := d.expect(stdin, line, exitDone, ""); strings.Contains(stderr, "DynamoDB") {
-		d.Errorf("tagma %s: %s", line, stderr)
-	}
-}
-
 func TestLoadTakesOnlyRowsOfADynamoDBTable(t *testing.T) {
 	t.Parallel()
 	d := newDynamoTable(t, nil)

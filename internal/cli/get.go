@@ -9,16 +9,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-func (a *app) getCmd() *cobra.Command {
-	var flags getFlags
-	var proofs verifiedFlags
-	var hex, noCount bool
-	var cursor string
-	var at timeFlag
-	cmd := &cobra.Command{
-		Use:   "get KEY [END]",
-		Short: "Read a key or a range of keys",
-		Long: `Get reads a key, the range [KEY, END) or all keys with a prefix. It prints each key
+const getHelp = `Get reads a key, the range [KEY, END) or all keys with a prefix. It prints each key
 and value on separate lines, and nothing for a missing key. Results larger than
 2 MiB are paginated automatically, at one revision. For a table, -w json also
 prints a cursor, from which tagma watch --cursor goes on without a gap.
@@ -30,7 +21,18 @@ prints a cursor, from which tagma watch --cursor goes on without a gap.
 With --verified, one replica answers from its last stable checkpoint and proves the
 result. That works without a quorum, but may miss the last few seconds of writes,
 and more if the replica is cut off or faulty: bound that with --max-age. A receipt
-also reveals neighbouring keys and the hashes of their values.`,
+also reveals neighbouring keys and the hashes of their values.`
+
+func (a *app) getCmd() *cobra.Command {
+	var flags getFlags
+	var proofs verifiedFlags
+	var hex, noCount bool
+	var cursor string
+	var at timeFlag
+	cmd := &cobra.Command{
+		Use:   "get KEY [END]",
+		Short: "Read a key or a range of keys",
+		Long:  getHelp,
 		Example: `  tagma get greeting
   tagma get --prefix users/ --limit 10 --keys-only
   tagma get a m --order DESCEND --sort-by MODIFY

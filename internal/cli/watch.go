@@ -18,16 +18,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-func (a *app) watchCmd() *cobra.Command {
-	var prefix, fromKey, prev, progress bool
-	var from int64
-	var cursor string
-	var at timeFlag
-	var run []string // for each change
-	cmd := &cobra.Command{
-		Use:   "watch KEY [END] [-- COMMAND [ARGUMENT…]]",
-		Short: "Watch a key or a range of keys for changes",
-		Long: `Watch prints each event exactly once, starting now, at --rev or at --at: PUT or DELETE, the
+const watchHelp = `Watch prints each event exactly once, starting now, at --rev or at --at: PUT or DELETE, the
 key and the value, on separate lines. If a command is given, it runs for each event
 with the environment variables ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE,
 ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.
@@ -38,7 +29,18 @@ newest, because the position of a quiet key's last event may have been compacted
 
 With --at, it prints exactly the changes that tagma get lacks with the same time.
 
-` + itemsHelp,
+` + itemsHelp
+
+func (a *app) watchCmd() *cobra.Command {
+	var prefix, fromKey, prev, progress bool
+	var from int64
+	var cursor string
+	var at timeFlag
+	var run []string // for each change
+	cmd := &cobra.Command{
+		Use:   "watch KEY [END] [-- COMMAND [ARGUMENT…]]",
+		Short: "Watch a key or a range of keys for changes",
+		Long:  watchHelp,
 		Example: `  tagma watch greeting
   tagma watch --prefix users/ --rev 42 --prev-kv
   tagma watch --table orders --prefix ann/ --at 10m --prev-kv

@@ -240,7 +240,8 @@ func liveHeap() uint64 {
 
 func (g *generated) Read(p []byte) (int, error) {
 	for ; g.Len() < len(p) && g.next < g.count; g.next++ {
-		if fmt.Fprintf(g, g.record, g.next); g.next%20_000 == 0 {
+		fmt.Fprintf(&g.Buffer, g.record, g.next)
+		if g.next%20_000 == 0 {
 			g.peak = max(g.peak, liveHeap())
 		}
 	}

@@ -110,7 +110,7 @@ func etcdctlOracle(text string) contents {
 			following = 0
 		}
 		following += len(page.Kvs)
-		ok = ok && (page.Count == nil || *page.Count == following) && !(page.More && i == len(pages)-1)
+		ok = ok && (page.Count == nil || *page.Count == following) && (!page.More || i < len(pages)-1)
 	}
 	for _, page := range pages {
 		for _, pair := range page.Kvs {
