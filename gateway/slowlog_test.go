@@ -45,6 +45,7 @@ func TestSlowCallsAreLogged(t *testing.T) {
 	a.expect("GET /v1/range?prefix=p&table=orders", "", 200)
 	expect(`operation="GET /v1/range" keyspace=shop table=orders key=p range_end=q`)
 
+	must(t, c.DeleteTable(ctx, "orders")) // an open table prevents authentication
 	_, err = auth.UserAdd(ctx, &pb.AuthUserAddRequest{Name: "root", Password: "secret"})
 	must(t, err)
 	_, err = auth.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})

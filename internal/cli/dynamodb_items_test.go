@@ -196,7 +196,7 @@ func TestDamagedItemsWriteNothing(t *testing.T) {
 	d.expect("", "load $W/invalid --from-line 2"+table, exitUsage, "does not apply")
 	d.export("sorted", "FULL_EXPORT", redPen+redInk, bluePen) // the original had the sort key "colour"
 	for _, flags := range []string{"", " --skip-invalid", " --from-record 3"} {
-		d.expect("", "load $W/sorted"+flags+table, exitFailed, "record 3 has the same key as an earlier one")
+		d.expect("", "load $W/sorted"+flags+table, exitFailed, "1.json.gz has the same key as an earlier one")
 	}
 	d.requireItems(table, "")
 	d.expect("", "load $W/invalid --skip-invalid"+table, exitDone, "record 2 is invalid and skipped")

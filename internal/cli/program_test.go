@@ -310,7 +310,7 @@ func TestRecoveryNeedsTheProgramsMachine(t *testing.T) {
 	c.StopAll()
 	dryRun := []string{"recover", "quorum", "--from", c.NodeDir(1)}
 	c.Dir += "-recovered"
-	create := slices.Concat(dryRun, []string{"--dir", c.Dir, "--yes"})
+	create := slices.Concat(dryRun, []string{"--dir", c.Dir, "--yes", "--spare-keys"})
 	expectOf(t, nil, exitFailed, `the state machine "tokens"`, create...)
 	expectOf(t, tokens{}, exitDone, "\n  bin/own recover quorum --from", dryRun...)
 	expectOf(t, tokens{}, exitDone, "revisions continue after", create...)
