@@ -171,6 +171,9 @@ func TestIndexShowsNoOutdatedKeyAfterALoad(t *testing.T) {
 	d.expect("", "backup $W/backup", exitDone, "")
 	paint("blue")
 	d.expect("", "restore $W/backup $T --dry-run --raw --save $W/later.jsonl", exitDone, "")
+	d.expect(dump+"{\n", "load - --raw $T", exitUnknown, "is invalid") // it replaces the schema, and stops early
+	d.requireOnlyColour("red")
+
 	d.expect("", "restore $W/backup $T --yes", exitDone, "")
 	d.expect("id,colour\npen,green\n", "load - --key-field id --raw $T", exitFailed, "is invalid")
 	if now, err := d.store.Describe(t.Context(), "stock"); err != nil || !now.Indexes[0].Exact {
@@ -178,9 +181,6 @@ func TestIndexShowsNoOutdatedKeyAfterALoad(t *testing.T) {
 	}
 	d.expect("", "load $W/later.jsonl --raw $T", exitDone, "")
 	d.requireOnlyColour("blue")
-
-	d.expect(dump+"{\n", "load - --raw $T", exitUnknown, "is invalid") // it replaces the schema, and stops early
-	d.requireOnlyColour("red")
 
 	_, entries, _ := tagma(t, "", d.words("dump --raw $T --prefix x")...)
 	d.expect("", "table delete stock --keyspace dynamodb --yes --raw", exitDone, "")

@@ -2,7 +2,6 @@ package schema
 
 import (
 	"bytes"
-	"crypto/rand"
 	"encoding/base64"
 	"encoding/binary"
 
@@ -16,7 +15,7 @@ func (t *Table) DropExact() (changed bool) {
 		t.Indexes[i].Exact = false
 	}
 	if changed {
-		t.Version = rand.Text()
+		t.RenewVersion()
 	}
 	return changed
 }
