@@ -653,6 +653,7 @@ upgraded_node() {
 moving_groups() {
   nodes=8
   create_groups release8-groups
+  t table compact orders --history forever # or the cursor would expire after an hour
   start_gateway
   write_orders
   write_stream
