@@ -24,6 +24,7 @@ import (
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
@@ -108,6 +109,7 @@ func (o countingOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
 // grownTable is a table that has split into equally full shards, with a gateway whose work is counted.
 type grownTable struct {
 	*gateway
+	admin   *admin.Conn
 	counter workCounter
 	ids     [][]string // of the items, by shard
 }
@@ -179,9 +181,10 @@ func (g *grownTable) grow(shards int) {
 			puts = append(puts, kv.Put{Key: row, Value: attr.Encode(item)})
 		}
 	}
-	table, operator := g.table(), testcluster.Admin(g, g.operator())
+	table := g.table()
+	g.admin = testcluster.Admin(g, g.operator())
 	g.must(cmp.Or(table.PutAll(g.Context(), puts)...))
-	g.cluster.Submit(operator, &directory.Configure{Name: directory.ShardBytesName, Value: "28KiB"})
+	g.cluster.Submit(g.admin, &directory.Configure{Name: directory.ShardBytesName, Value: "28KiB"})
 	for found, end := 0, time.Now().Add(time.Hour); found != shards; bubble.Advance(5 * time.Second) {
 		list, err := table.Shards(g.Context())
 		g.must(err)
@@ -189,7 +192,7 @@ func (g *grownTable) grow(shards int) {
 			g.Fatalf("the table has %d shards", found)
 		}
 	}
-	g.cluster.Submit(operator, &directory.Configure{Name: directory.ShardBytesName, Value: "1GiB"})
+	g.cluster.Submit(g.admin, &directory.Configure{Name: directory.ShardBytesName, Value: "1GiB"})
 	for some := range slices.Chunk(g.ids, 64) {
 		var writers sync.WaitGroup
 		for _, ids := range some {
@@ -215,6 +218,7 @@ func (g *grownTable) checkCalls() {
 		key   = `{"id": {"S": %[1]q}}`
 		query = `{"TableName": "items", "ExpressionAttributeValues": {":v": {"S": %[1]q}}, "KeyConditionExpression": `
 	)
+	surveyed := g.directoryVersion()
 	g.do("Query", query+`"colour = :v", "IndexName": "colours"}`, "none") // a gateway reads the generations of all shards once
 	for _, c := range []struct {
 		name, operation, body string // the body has the IDs of two items
@@ -232,14 +236,28 @@ func (g *grownTable) checkCalls() {
 		var most work
 		for i := range 8 {
 			bubble.Advance(time.Second) // for the locks of the last call to end
+			version := g.directoryVersion()
 			g.counter.take()
 			shard := i * len(g.ids) / 8
 			g.do(c.operation, c.body, g.ids[shard][1+i], g.ids[len(g.ids)-1-shard][0])
 			bubble.Advance(tick) // for the slowest node
-			most = most.most(g.counter.take())
+			got := g.counter.take()
+			// After a change of the directory, the readers of indexes share one more reading of the generations.
+			if strings.Contains(c.body, "IndexName") && got.reads > c.bound.reads && g.directoryVersion() != surveyed {
+				g.expectWork("the generations", got, work{0, c.bound.reads + len(g.ids) + 1})
+				surveyed = version
+				continue
+			}
+			most = most.most(got)
 		}
 		g.expectWork(c.name, most, c.bound)
 	}
+}
+
+func (g *grownTable) directoryVersion() uint64 {
+	s, err := g.admin.Directory(g.Context())
+	g.must(err)
+	return s.Version
 }
 
 // checkIdleness counts until the tokens have been swept, which is the only work of an idle gateway, and then between two sweeps.

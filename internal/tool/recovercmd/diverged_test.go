@@ -179,7 +179,7 @@ func TestOperatorChoosesAmongStatesThatAllDiffer(t *testing.T) {
 		c.want(c.quorum("--compare "+all), "error: --compare needs two directories")
 		c.want(c.quorum(all), "error: in group 1, the replicas' states differ", "--state-of")
 		c.want(c.quorum(all+" --state-of 9"), "error: in group 1")
-		c.want(c.quorum(all+" --state-of 2 --dir DIR-new --yes"), "continues from that of node 2", "is LOST")
+		c.want(c.quorum(all+" --state-of 2 --dir DIR-new --yes --spare-keys"), "continues from that of node 2", "is LOST")
 		for id := range 4 {
 			c.StartDir(filepath.Join(c.Dir+"-new", fmt.Sprint("node-", id)), c.options("fixed"))
 		}

@@ -36,7 +36,7 @@ func TestRebuiltDirectoryCountsOnlyOnceItsNodeHasRun(t *testing.T) {
 		c.StartDir(filepath.Join(home, "node-1"), c.options("same"))
 		<-time.After(time.Second) // in virtual time
 		c.StopAll()
-		g, err := files.ReadGenesis(filepath.Join(home, "client", files.GenesisFile))
+		g, err := files.ReadGenesis(filepath.Join(home, "node-0", files.GenesisFile))
 		if err != nil {
 			t.Fatal(err)
 		}

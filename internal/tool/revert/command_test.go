@@ -371,6 +371,9 @@ func TestStreamHasTheWritesOfARevert(t *testing.T) {
 	call("CreateTable", `{"TableName": "orders", "BillingMode": "PAY_PER_REQUEST", "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
 		"AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}], "StreamSpecification": {"StreamEnabled": true, "StreamViewType": "NEW_IMAGE"}}`)
 	call("PutItem", put, "old", "good")
+	var err error
+	w.table, err = w.client.Keyspace("dynamodb").Table(t.Context(), "orders") // for mark
+	c.must(err)
 	at := c.mark().Format(time.RFC3339)
 	call("PutItem", put, "old", "bad")
 	call("PutItem", put, "new", "bad")
