@@ -176,7 +176,7 @@ func seeTheLoad(p *page) {
 
 // seeOnlyOneTable opens a console whose key is confined to the table orders, while the others are in use.
 func seeOnlyOneTable(p *page, address string) {
-	p.open(address + "/#tables")
+	p.open(address + "#tables")
 	p.see("#tables", "billing")
 	p.view("clients")
 	p.see("#clients", "orders")
