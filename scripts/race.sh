@@ -63,8 +63,9 @@ fi
 # The skipped tests of storage damage a log or manifest thousands of times, in one goroutine.
 # rowstore is pure apart from one lock. TestMix runs the tagma binary, which is built without the detector.
 # The DynamoDB test's batch has 300,000 numbers, which the detector can slow down beyond a call's deadline. Smaller batches are raced.
+# FuzzRedactLog has one goroutine, and limits allocations. The detector makes regexp allocate its pooled state again for each line.
 # shellcheck disable=SC2086 # one argument per package
-race -skip "$(named DynamoDBChargesABatchWhatItTakes LogBitFlips LogCutCrash LogHistories LogTornTail ManifestBitFlips Mix RepairableLogHistories \
+race -skip "^FuzzRedactLog\$|$(named DynamoDBChargesABatchWhatItTakes LogBitFlips LogCutCrash LogHistories LogTornTail ManifestBitFlips Mix RepairableLogHistories \
   RepairNeverShortensTheLog RepairOfEveryBlock RepairOfEveryBlockOfVersion1 RepairOfEveryPage RepairOfLostAndMisdirectedWrites \
   RepairSurvivesAPowerLossAtEveryStep RowsBitFlips)" $packages ./internal/state/rowstore
 
