@@ -658,6 +658,7 @@ moving_groups() {
   write_orders
   write_stream
   stop_gateway
+  t defrag # or the WALs would make the fixture ten times as large
   start_move
   finish
   stop KILL

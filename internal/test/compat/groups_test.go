@@ -94,6 +94,11 @@ func checkFixture(t *testing.T, c *operated, move directory.Move, version int) {
 	if got := c.await("the end of the move", noneBusy).Owner([]byte("shop")).ID; got != owner {
 		t.Errorf("group %d owns the keyspace after %+v", got, move)
 	}
+	checkMovedContents(t, c, version)
+}
+
+// checkMovedContents checks all that a fixture with groups holds, wherever its move has left the keyspace.
+func checkMovedContents(t *testing.T, c *operated, version int) {
 	checkContents(t, c.Dir)
 	checkGroupContents(t, c.Dir, "")
 	checkCursor(t, c.Dir)

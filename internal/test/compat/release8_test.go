@@ -12,8 +12,9 @@ func TestRelease8Fixtures(t *testing.T) {
 	t.Parallel()
 	version := Release8.Protocol()
 	t.Run(string(Release8Groups), func(t *testing.T) {
-		c, move := startGroups(t, Release8Groups)
-		checkFixture(t, c, move, version)
+		c, _ := startGroups(t, Release8Groups)
+		c.await("the end of the move", noneBusy) // it is past its deadline, so it may finish or be cancelled
+		checkMovedContents(t, c, version)
 		gateway := c.dynamoGateway(c.tagma, "client")
 		checkStoredStream(gateway, c.Dir)
 		checkOrders(gateway)
