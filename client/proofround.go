@@ -121,14 +121,15 @@ func (r *proofRound) judge(ctx context.Context, a *proofAnswer) error {
 	if !r.c.conn.StillOwner(ctx, r.members.Config.Group) {
 		return control.ProofNotServed
 	}
-	if r.paged { // a newer state may know the user or the revision
+	tooOld := r.c.conn.Fresh.Accept(r.mark, a.read, r.options.MaxAge, r.options.AllowLag)
+	if r.paged { // a newer state may know the user or the revision, so an old state's refusal does not count
 		if result, err := kv.DecodeResult(a.read.Result); result.Code == kv.CodeNoShard {
 			return errNoHeaderYet
-		} else if err == nil && result.Code != kv.CodeOK && result.Code != kv.CodeCompacted {
+		} else if tooOld == nil && err == nil && result.Code != kv.CodeOK && result.Code != kv.CodeCompacted {
 			return result.Code
 		}
 	}
-	return r.c.conn.Fresh.Accept(r.mark, a.read, r.options.MaxAge, r.options.AllowLag)
+	return tooOld
 }
 
 // skip records why a replica's answer is not used.

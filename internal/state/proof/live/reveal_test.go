@@ -114,7 +114,12 @@ func TestReceiptHasNoValueThatItsResultLacks(t *testing.T) {
 	}
 	_, _, err := app.Delete(c.ctx, kv.DeleteRange{Interval: kv.Key([]byte("docs/b"))})
 	check(t, err)
-	for revision, want := range map[int64]string{0: "value present", 3: "value replaced"} {
+	// The past revision comes first, while the newest checkpoint is likely to be older than it.
+	for _, read := range []struct {
+		revision int64
+		value    string
+	}{{3, "value replaced"}, {0, "value present"}} {
+		revision, want := read.revision, read.value
 		v, err := app.PagesVerified(c.ctx, kv.Range{Interval: docs, Revision: revision}, withReceipt, gather(new(kv.RangeReply)))
 		check(t, err)
 		var file struct{ Proof []byte }
