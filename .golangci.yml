@@ -23,47 +23,48 @@ linters:
           # The deterministic packages. internal/test/arch reads this list too.
           files:
             - "!$test"
-            - ${config-path}/auth/**
-            - ${config-path}/host/**
             - ${config-path}/internal/base/admission/**
+            - ${config-path}/internal/base/auth/**
             - ${config-path}/internal/base/codec/**
             - ${config-path}/internal/base/flow/**
+            - ${config-path}/internal/base/quorum/**
             - ${config-path}/internal/base/shard/**
+            - ${config-path}/internal/base/wire/**
             - ${config-path}/internal/cluster/control/**
             - ${config-path}/internal/cluster/directory/**
             - ${config-path}/internal/cluster/group/**
+            - ${config-path}/internal/cluster/placement/**
             - ${config-path}/internal/cluster/planner/**
             - ${config-path}/internal/cluster/protocol/**
             - ${config-path}/internal/cluster/route/**
+            - ${config-path}/internal/host/**
             - ${config-path}/internal/lab/bulletin/**
             - ${config-path}/internal/lab/wideops/**
+            - ${config-path}/internal/pbft/**
             - ${config-path}/internal/server/multihost/**
+            - ${config-path}/internal/session/**
             - ${config-path}/internal/state/attribution/**
             - ${config-path}/internal/state/changes/**
             - ${config-path}/internal/state/engine/**
             - ${config-path}/internal/state/eventrow/**
             - ${config-path}/internal/state/events/**
             - ${config-path}/internal/state/keyscan/**
-            - ${config-path}/internal/state/rowdigest/**
+            - ${config-path}/internal/state/loss/**
+            - ${config-path}/internal/state/merkle/**
             - ${config-path}/internal/state/packed/**
             - ${config-path}/internal/state/proof/**
-            - ${config-path}/internal/state/split/**
+            - ${config-path}/internal/state/readindex/**
             - ${config-path}/internal/state/readtxn/**
+            - ${config-path}/internal/state/rowdigest/**
+            - ${config-path}/internal/state/rowstore/**
+            - ${config-path}/internal/state/shape/**
+            - ${config-path}/internal/state/split/**
             - ${config-path}/internal/state/subscription/**
             - ${config-path}/internal/state/trail/**
             - ${config-path}/internal/state/twophase/**
-            - ${config-path}/internal/state/loss/**
-            - ${config-path}/internal/state/readindex/**
-            - ${config-path}/internal/state/rowstore/**
-            - ${config-path}/internal/state/shape/**
             - ${config-path}/kv/**
             - ${config-path}/machine/**
-            - ${config-path}/merkle/**
-            - ${config-path}/pbft/**
-            - ${config-path}/placement/**
-            - ${config-path}/quorum/**
             - ${config-path}/sim/**
-            - ${config-path}/wire/**
           # No clock, lock, randomness or I/O. A trailing $ leaves out the packages below a path.
           # internal/test/arch limits the imports within this module to pure packages, and package time to its types and units.
           allow: [bytes$, cmp$, container/heap$, crypto/ed25519$, crypto/sha256$, crypto/sha512$, encoding/binary$,
@@ -128,7 +129,6 @@ linters:
       - linters: [errcheck, ineffassign, staticcheck, unused]
         # scripts/released-files.sh writes the rest of this file.
         path: "^(\
-          auth/(auth|auth_test|doc)|\
           client/(client|client_test|doc|error|evidence|evidence_test|key_test|kv|kv_test|lock|login|pages|pages_test|survey|survey_test|watch|watch_test)|\
           client/internal/conn/(loop|loop_test|members|members_test|questions_test)|\
           cmd/tagma/(main)|\
@@ -139,17 +139,27 @@ linters:
           gateway/(auth|cluster|convert|counts|doc|errors|forget|gateway|http|kv|lease|locks|maintenance|metrics|snapshot|splitter|users|v1|v1txn|watch|watch_test)|\
           gateway/clients/(authority_test|cluster_test|differences_test|doc|elsewhere_test|etcdctl_test|events_test|forget_test|full_test|generate_test|guides_test|histories_test|http_test|import_test|leases_test|locks_test|members_test|neighbours_test|pages_test|passwords_test|ranges_test|recipes_test|restarts_test|room_test|rules_test|speed_test|streams_test|watches_test)|\
           gateway/clients/smoke/testserver/(test_server)|\
-          host/(attacks_test|behind_test|bench_test|carry|certificates_test|checkpoint|checkpoint_test|diskerror_test|doc|epoch|epoch_test|evidence|evidence_test|flood_test|fuzz_test|handover_test|held|host|host_test|install|keys_test|late_test|read_test|receive|remains|remains_test|retire|serve|serve_test|starve_test|transfer|trees_test|wanted_test|watch)|\
-          host/internal/exec/(cost_test|due|execute|read|rows|session)|\
           internal/base/admission/(ratelimit_test)|\
+          internal/base/auth/(auth|auth_test|doc)|\
           internal/base/edverify/(verify|verify_test)|\
           internal/base/flow/(fifo)|\
+          internal/base/quorum/(doc|quorum|quorum_test)|\
           internal/base/spool/(spool|spool_test)|\
+          internal/base/wire/(codec|doc|frame|wire_test)|\
           internal/cli/(access|access_linux_test|backup|backup_test|bench|bench_test|byzantine|check|cluster_test|commands_test|compaction|config|del|demo|dump|evidence|evidence_test|flags|formats_test|gateway|get|group|import|import_test|init|lease|load|load_test|lock|node|node_test|print|print_test|progress|put|recover|recover_test|refuse_test|root|root_test|sim|snapshot|start|status|txn|txn_test|version|watch)|\
           internal/cluster/files/(genesis|genesis_test|key|recovered|recovered_test)|\
+          internal/cluster/placement/(change|configuration|doc|fuzz_test|placement_test)|\
+          internal/host/(attacks_test|behind_test|bench_test|carry|certificates_test|checkpoint|checkpoint_test|diskerror_test|doc|epoch|epoch_test|evidence|evidence_test|flood_test|fuzz_test|handover_test|held|host|host_test|install|keys_test|late_test|read_test|receive|remains|remains_test|retire|serve|serve_test|starve_test|transfer|trees_test|wanted_test|watch)|\
+          internal/host/exec/(cost_test|due|execute|read|rows|session)|\
           internal/lab/live/(attackers|attacks|history|kills|ledger|live_test|load|plot|proc_linux|proc_other|profiles|soak)|\
           internal/lab/proxy/(proxy)|\
           internal/lab/testbed/(process)|\
+          internal/pbft/(admission_test|ahead_test|attacks_test|bodies|catchup_test|checkpoint|doc|early_test|effects|evidence|group_test|held|hide_test|inactive_test|latency_test|newview|normal|pool_test|reach_test|read|read_test|record|record_test|replica|rest|restore|state|status|timed_test|timer|viewchange|views_test)|\
+          internal/pbft/content/(archive)|\
+          internal/pbft/message/(book|book_test|charge|charge_test|codec_test|compound|config|convict|convict_test|epoch|epoch_test|message|open|read|state|thread|thread_test|watch)|\
+          internal/session/(client|reading|reading_test|watch|withdraw|withdraw_test)|\
+          internal/state/merkle/(adversary_test|apply|bench_test|diff|diff_test|doc|fuzz_test|golden_test|hash|keeper_test|list|list_test|model_test|node|proof|proof_test|shape|stand|stand_test|store_test|transfer|transfer_test|tree|verify)|\
+          internal/state/storage/(bench_test|crashfile|crashfs|direct|direct_linux|direct_other|doc|files|files_test|flip_test|fs|gate|log|log_test|logcrash_test|memrows|open|pebblerows|readback|readback_linux|readback_other|record|room|room_test|rows|rows_test|scrub|segment)|\
           internal/test/arch/(arch_test|attacks|doc|docs|hygiene|maps|pure|rooms|rules_test|texts_test|tree)|\
           internal/test/modules/(doc|modules_test)|\
           internal/test/mutation/(doc|mutation)|\
@@ -160,24 +170,15 @@ linters:
           internal/tool/records/(job_test|jsonl_test)|\
           internal/tool/recovercmd/(quorum)|\
           internal/tool/txntext/(parse)|\
+          internal/transport/(bench_test|conn|dial|direct|direct_test|doc|event|frame|frame_test|identity|inbox|inbox_test|link|link_test|queue|refuse_test|server|socket|socket_linux|socket_other|time_test|world_test)|\
           kv/(access|access_test|bench_test|change|clash|code|compact|compact_test|doc|execute|execute_test|fuzz_test|generate_test|golden_test|layout_test|lease|lease_test|limits_test|model_test|op|opcodec|pebble_test|range|replay|replay_test|result|rows|rows_test|store|users)|\
           machine/(doc|machine)|\
-          merkle/(adversary_test|apply|bench_test|diff|diff_test|doc|fuzz_test|golden_test|hash|keeper_test|list|list_test|model_test|node|proof|proof_test|shape|stand|stand_test|store_test|transfer|transfer_test|tree|verify)|\
           node/(address_test|backup_test|bench_test|disk_test|doc|evidence|evidence_test|flood_test|folder_test|full_test|join|join_test|keys_test|loop|monitor|monitor_test|node|node_test|renew|salvage_test|scrub|scrub_test|transfer_test|worker)|\
           node/internal/backup/(backup)|\
           node/internal/datadir/(dir)|\
           node/internal/recovery/(salvage)|\
-          pbft/(admission_test|ahead_test|attacks_test|bodies|catchup_test|checkpoint|client|doc|early_test|effects|event|evidence|group_test|held|hide_test|inactive_test|latency_test|message|newview|normal|pool_test|reach_test|read|read_test|record|record_test|replica|rest|restore|state|status|timed_test|timer|viewchange|views_test)|\
-          pbft/internal/content/(archive)|\
-          pbft/internal/message/(book|book_test|charge|charge_test|codec_test|compound|config|convict|convict_test|epoch|epoch_test|message|open|read|state|thread|thread_test|watch)|\
-          pbft/internal/session/(client|reading|reading_test|watch|withdraw|withdraw_test)|\
-          placement/(change|configuration|doc|fuzz_test|placement_test)|\
-          quorum/(doc|quorum|quorum_test)|\
           sim/(access_test|ambush|behaviour|burden|campaign_test|check|chooser|client|court|decay|decay_test|disk|divide|divide_test|doc|epoch|fault|ideal|lease_test|leave|linear|marks|mutate|network|node|outage|outage_test|plan|queue|reads|reads_test|run|script|script_test|service|service_test|sim_test|store|watch_test|world)|\
-          sim/mutants/(doc|mutants_test|table)|\
-          storage/(bench_test|crashfile|crashfs|direct|direct_linux|direct_other|doc|files|files_test|flip_test|fs|gate|log|log_test|logcrash_test|memrows|open|pebblerows|readback|readback_linux|readback_other|record|room|room_test|rows|rows_test|scrub|segment)|\
-          transport/(bench_test|conn|dial|direct|direct_test|doc|event|frame|frame_test|identity|inbox|inbox_test|link|link_test|queue|refuse_test|server|socket|socket_linux|socket_other|time_test|world_test)|\
-          wire/(codec|doc|frame|wire_test))\\.go$"
+          sim/mutants/(doc|mutants_test|table))\\.go$"
       - linters: [govet]
         path: "^(\
           gateway/clients/(authority_test|cluster_test|differences_test|doc|elsewhere_test|etcdctl_test|events_test|forget_test|full_test|generate_test|guides_test|histories_test|http_test|import_test|leases_test|locks_test|members_test|neighbours_test|pages_test|passwords_test|ranges_test|recipes_test|restarts_test|room_test|rules_test|speed_test|streams_test|watches_test)|\

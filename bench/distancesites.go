@@ -17,9 +17,9 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/netns"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // layout is some sites, and the place of each node. The primaries and etcd's leader are in the first site.

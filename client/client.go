@@ -7,15 +7,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/queryctx"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
 )
 
 const (
@@ -37,7 +38,7 @@ type Options struct {
 
 	// Epochs is what ended the epochs since Genesis, as far as it is known; with Dir
 	// the folder has it.
-	Epochs []*pbft.Closing
+	Epochs []*message.Closing
 	// Addresses overrides, by node ID, the registered address at which a node is reached.
 	// One entry suffices to find a cluster that has moved, or was restored at other addresses.
 	Addresses map[int]string
@@ -139,7 +140,7 @@ func (c *Client) bind(b conn.Binding) *Client {
 func (c *Client) Genesis() *Genesis { return c.conn.Router.Genesis() }
 
 // Config is the configuration of the group that owns the keyspace, as far as the client knows.
-func (c *Client) Config() *pbft.Config { return c.current().conn.Members().Config }
+func (c *Client) Config() *message.Config { return c.current().conn.Members().Config }
 
 // Do has one operation of the machine executed and returns its result. The
 // error is an *Error. The operation's bytes must not change until Do returns.

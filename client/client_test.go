@@ -11,14 +11,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim"
 )
 
@@ -31,7 +31,7 @@ func startNodes(t *testing.T, n int, bad map[int]string) *testcluster.Cluster {
 	for i := range n {
 		var o node.Options
 		if name := bad[i]; name != "" {
-			o.Behave = func(cfg *pbft.Config, self int, signer auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {
+			o.Behave = func(cfg *message.Config, self int, signer auth.Signer, next host.Outbox, after func(message.Ticks, func())) (host.Outbox, error) {
 				return sim.Behaviour(name, cfg, self, signer, next, after)
 			}
 		}
@@ -74,7 +74,7 @@ func TestCluster(t *testing.T) {
 	}
 	_, _, err = c.Range(ctx, kv.Range{Interval: kv.Interval{Key: []byte("k")}, Revision: 1 << 40})
 	var e *client.Error
-	if !errors.Is(err, kv.CodeFutureRevision) || !errors.As(err, &e) || e.Outcome != pbft.OutcomeNotDone {
+	if !errors.Is(err, kv.CodeFutureRevision) || !errors.As(err, &e) || e.Outcome != client.OutcomeNotDone {
 		t.Errorf("a future revision: %v", err)
 	}
 	answers := c.Survey(ctx, kv.Range{Interval: kv.Interval{Key: []byte("k")}}.Encode())
@@ -99,7 +99,7 @@ func TestUnreachable(t *testing.T) {
 	c := open(t, testcluster.Create(t, testcluster.Genesis(4)), 200*time.Millisecond)
 	_, err := c.Do(context.Background(), []byte("op"))
 	var e *client.Error
-	if !errors.As(err, &e) || e.Outcome != pbft.OutcomeNotDone || !strings.Contains(e.Cause, "0 of 4 replicas are connected") || e.Next == "" {
+	if !errors.As(err, &e) || e.Outcome != client.OutcomeNotDone || !strings.Contains(e.Cause, "0 of 4 replicas are connected") || e.Next == "" {
 		t.Errorf("%v", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -136,11 +136,11 @@ func TestLimitsAreCheckedBeforeSending(t *testing.T) {
 		kv.CodeDuplicateKey: kv.Txn{Then: []kv.Op{kv.Put{Key: []byte("k")}, kv.Put{Key: []byte("k")}}},
 	} {
 		var e *client.Error
-		if _, err := c.Execute(context.Background(), op); !errors.Is(err, want) || !errors.As(err, &e) || e.Outcome != pbft.OutcomeNotDone || e.Next == "" {
+		if _, err := c.Execute(context.Background(), op); !errors.Is(err, want) || !errors.As(err, &e) || e.Outcome != client.OutcomeNotDone || e.Next == "" {
 			t.Errorf("%v, want %v", err, want)
 		}
 	}
-	if _, err := c.Do(context.Background(), make([]byte, pbft.MaxOperation+1)); err == nil || client.Unknown(err) {
+	if _, err := c.Do(context.Background(), make([]byte, message.MaxOperation+1)); err == nil || client.Unknown(err) {
 		t.Error(err)
 	}
 }

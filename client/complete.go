@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // ErrIncomplete is within the Error of a write that took effect, but whose long answer could
@@ -42,7 +41,7 @@ func (c *Client) ExecuteAll(ctx context.Context, op kv.Op, received func(bytes i
 		x.before--
 	}
 	if result.Reply, err = x.complete(ctx, op, result.Reply); err != nil && changed {
-		err = &Error{Outcome: pbft.OutcomeUnknown, Err: ErrIncomplete, Next: "do not repeat the operation",
+		err = &Error{Outcome: OutcomeUnknown, Err: ErrIncomplete, Next: "do not repeat the operation",
 			Cause: fmt.Sprintf("the operation took effect at revision %d, but its answer could not be read to the end (%v)", result.Revision, err)}
 	}
 	return result, err

@@ -4,9 +4,9 @@ import (
 	"crypto/ed25519"
 	"io/fs"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Constants of a cluster's files.
@@ -31,7 +31,7 @@ type (
 )
 
 // NewGenesisParams converts protocol parameters for a Genesis.
-func NewGenesisParams(p pbft.Params) GenesisParams { return files.NewGenesisParams(p) }
+func NewGenesisParams(p message.Params) GenesisParams { return files.NewGenesisParams(p) }
 
 // ReadGenesis reads and validates a genesis file of at most 1 GiB. Above 1 MiB, the
 // file must have the layout in which Tagma wrote it.
@@ -62,15 +62,15 @@ func WriteFile(path string, content []byte, mode fs.FileMode) error {
 }
 
 // WriteEpochs replaces the membership history that a directory records.
-func WriteEpochs(dir string, chain []*pbft.Closing) error { return files.WriteEpochs(dir, chain) }
+func WriteEpochs(dir string, chain []*message.Closing) error { return files.WriteEpochs(dir, chain) }
 
 // ReadEpochs reads a directory's membership history, as far as it verifies from g.
-func ReadEpochs(dir string, g *Genesis) ([]*pbft.Closing, error) {
+func ReadEpochs(dir string, g *Genesis) ([]*message.Closing, error) {
 	return files.ReadEpochs(dir, g)
 }
 
 // ReadConfig returns the newest configuration that a directory records.
-func ReadConfig(dir string) (*pbft.Config, error) { return files.ReadConfig(dir) }
+func ReadConfig(dir string) (*message.Config, error) { return files.ReadConfig(dir) }
 
 // FindFolder returns the client directory: dir/client, or dir itself.
 func FindFolder(dir string) (string, error) { return files.FindClient(dir) }

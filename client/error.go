@@ -7,17 +7,16 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Error describes an operation that has no result: the cause, the next step, and
 // whether it may have taken effect or may still take effect (see [Unknown]).
 // Problems with the files of a client directory are Errors too. Its fields are:
 //
-//	Outcome pbft.Outcome // pbft.OutcomeNotDone or pbft.OutcomeUnknown
-//	Cause   string       // what went wrong
-//	Next    string       // what to do about it
-//	Err     error        // the wrapped error, such as a kv.Code; may be nil
+//	Outcome Outcome // OutcomeNotDone or OutcomeUnknown
+//	Cause   string  // what went wrong
+//	Next    string  // what to do about it
+//	Err     error   // the wrapped error, such as a kv.Code; may be nil
 type Error = advice.Error
 
 // Unknown reports whether err leaves the outcome of an operation open. Such an
@@ -67,7 +66,7 @@ var codeNext = map[kv.Code]string{
 }
 
 func refusedBy(code kv.Code) *Error {
-	return &Error{Outcome: pbft.OutcomeNotDone, Cause: code.Error(), Next: codeNext[code], Err: code}
+	return &Error{Outcome: OutcomeNotDone, Cause: code.Error(), Next: codeNext[code], Err: code}
 }
 
 // ErrDenied is within the Error of an operation that the client's key may not perform:

@@ -13,17 +13,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/lab/bulletin"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // bulletinGroup is four nodes of a bulletin.Machine in virtual time. Node 3 falsifies the events that it sends.
@@ -41,7 +41,7 @@ type eventForger struct {
 }
 
 func (o eventForger) ToClient(to auth.PublicKey, f *wire.Frame) {
-	if bytes.Contains(f.Body, []byte("true")) && pbft.Kind(f.Kind) != pbft.KindReply {
+	if bytes.Contains(f.Body, []byte("true")) && message.Kind(f.Kind) != message.KindReply {
 		o.lies.Add(1)
 		f = wire.Encode(f.Header, bytes.ReplaceAll(f.Body, []byte("true"), []byte("fake")))
 	}
@@ -58,7 +58,7 @@ func TestEvents(t *testing.T) {
 			g.cluster.Start(id, node.Options{Machine: bulletin.Machine{}})
 		}
 		g.cluster.Start(3, node.Options{Machine: bulletin.Machine{},
-			Behave: func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+			Behave: func(_ *message.Config, _ int, _ auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 				return eventForger{next, &g.lies}, nil
 			}})
 		writer := testcluster.Connect(t, g.cluster.Options)

@@ -6,19 +6,19 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Exhibit is an item of evidence that replicas say they hold.
 type Exhibit struct {
-	pbft.EvidenceRef
+	message.EvidenceRef
 	Seen []int // replicas that say so, ascending
 	// Item is what one of them showed; nil if none did. An item of a signed
 	// charge has been verified here.
-	Item *pbft.Evidence
+	Item *message.Evidence
 }
 
 // showTime is what a replica has to show what it was asked for; one that takes
@@ -40,12 +40,12 @@ func (c *Client) Evidence(ctx context.Context, probes []Probe) []Exhibit {
 }
 
 // Evidence is Client.Evidence with a configuration that may include more earlier epochs.
-func (p ControlPlane) Evidence(ctx context.Context, cfg *pbft.Config, probes []Probe) []Exhibit {
+func (p ControlPlane) Evidence(ctx context.Context, cfg *message.Config, probes []Probe) []Exhibit {
 	c, all := p.Client, gather(probes)
-	opener := pbft.NewOpener(cfg, auth.Ed25519{})
+	opener := message.NewOpener(cfg, auth.Ed25519{})
 	room := make([]int, quorum.MaxN) // bytes that a replica may still show; 0: it is not asked again
 	for id := range room {
-		room[id] = pbft.MaxBook
+		room[id] = message.MaxBook
 	}
 	for round := 0; ; round++ {
 		wanted, asks := assignItems(all, room, round)
@@ -80,7 +80,7 @@ func assignItems(all []Exhibit, room []int, round int) (wanted [][]wire.Digest, 
 		if x.Item != nil || len(holders) == 0 || signedFirst && !x.Charge.Signed() {
 			continue
 		}
-		if id := holders[round%len(holders)]; len(wanted[id]) < pbft.MaxWanted {
+		if id := holders[round%len(holders)]; len(wanted[id]) < message.MaxWanted {
 			wanted[id], asks = append(wanted[id], x.ID), true
 		}
 	}
@@ -93,15 +93,15 @@ const maxOfCharge = 8
 // gather lists the items that reports name. It takes no more from a report than a correct replica
 // holds, because a liar can sign any number of items against itself, and an export stores each.
 func gather(probes []Probe) []Exhibit {
-	at := map[pbft.EvidenceRef]int{}
+	at := map[message.EvidenceRef]int{}
 	var all []Exhibit
 	for _, p := range probes {
 		if p.Report == nil {
 			continue
 		}
-		named := map[pbft.EvidenceRef]int{} // by accused and charge
+		named := map[message.EvidenceRef]int{} // by accused and charge
 		for _, ref := range p.Report.Held {
-			kind := pbft.EvidenceRef{Culprit: ref.Culprit, Charge: ref.Charge}
+			kind := message.EvidenceRef{Culprit: ref.Culprit, Charge: ref.Charge}
 			if named[kind]++; named[kind] > maxOfCharge {
 				continue
 			}
@@ -130,7 +130,7 @@ func gather(probes []Probe) []Exhibit {
 
 // exhibit files the items that a report shows and returns their bytes; all of
 // room if it shows nothing that is new and holds.
-func exhibit(all []Exhibit, opener *pbft.Opener, r *pbft.Report, room int) (used int) {
+func exhibit(all []Exhibit, opener *message.Opener, r *message.Report, room int) (used int) {
 	if r == nil {
 		return room
 	}

@@ -6,19 +6,19 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // accusers is a group whose keys are known.
 type accusers struct {
-	cfg     *pbft.Config
+	cfg     *message.Config
 	signers []auth.Signer
 }
 
 func newAccusers() *accusers {
-	g := &accusers{cfg: &pbft.Config{Params: pbft.Defaults()}}
+	g := &accusers{cfg: &message.Config{Params: message.Defaults()}}
 	for id := range 4 {
 		s := auth.NewSigner(ed25519.NewKeyFromSeed(bytes.Repeat([]byte{byte(id + 1)}, 32)))
 		g.signers = append(g.signers, s)
@@ -28,14 +28,14 @@ func newAccusers() *accusers {
 }
 
 // item is evidence of a message without a body, signed by signer.
-func (g *accusers) item(culprit, signer, size int) *pbft.Evidence {
-	h := wire.Header{Kind: uint8(pbft.KindViewChange), Cluster: g.cfg.Cluster, Author: uint16(culprit)}
+func (g *accusers) item(culprit, signer, size int) *message.Evidence {
+	h := wire.Header{Kind: uint8(message.KindViewChange), Cluster: g.cfg.Cluster, Author: uint16(culprit)}
 	f := wire.EncodeSigned(h, make([]byte, size), g.signers[signer].Sign)
-	return &pbft.Evidence{Charge: pbft.ChargeInvalid, Culprit: culprit, Frames: []*wire.Frame{f}}
+	return &message.Evidence{Charge: message.ChargeInvalid, Culprit: culprit, Frames: []*wire.Frame{f}}
 }
 
-func held(id int, refs ...pbft.EvidenceRef) Probe {
-	return Probe{ID: id, Report: &pbft.Report{Held: refs}}
+func held(id int, refs ...message.EvidenceRef) Probe {
+	return Probe{ID: id, Report: &message.Report{Held: refs}}
 }
 
 // TestGather: each item is listed once, with all that name it, and a name that
@@ -57,12 +57,12 @@ func TestGather(t *testing.T) {
 func TestNobodyMakesEvidenceUp(t *testing.T) {
 	g := newAccusers()
 	good, false1 := g.item(2, 2, 1), g.item(1, 3, 1)
-	opener := pbft.NewOpener(g.cfg, auth.Ed25519{})
+	opener := message.NewOpener(g.cfg, auth.Ed25519{})
 	all := gather([]Probe{held(0, good.Ref(), false1.Ref()), held(3, good.Ref())})
-	show := func(items ...*pbft.Evidence) int {
-		return exhibit(all, opener, &pbft.Report{Shown: items}, pbft.MaxBook)
+	show := func(items ...*message.Evidence) int {
+		return exhibit(all, opener, &message.Report{Shown: items}, message.MaxBook)
 	}
-	if show(false1) != pbft.MaxBook || show(g.item(2, 2, 3)) != pbft.MaxBook || show() != pbft.MaxBook || exhibit(all, opener, nil, 7) != 7 {
+	if show(false1) != message.MaxBook || show(g.item(2, 2, 3)) != message.MaxBook || show() != message.MaxBook || exhibit(all, opener, nil, 7) != 7 {
 		t.Error("a replica that shows nothing of use is asked again")
 	}
 	for _, x := range all {
@@ -70,13 +70,13 @@ func TestNobodyMakesEvidenceUp(t *testing.T) {
 			t.Errorf("%v against %d is made up", x.Charge, x.Culprit)
 		}
 	}
-	if exhibit(all, opener, &pbft.Report{Shown: []*pbft.Evidence{good}}, 10) != 10 || all[1].Item != nil {
+	if exhibit(all, opener, &message.Report{Shown: []*message.Evidence{good}}, 10) != 10 || all[1].Item != nil {
 		t.Error("a replica shows more than it may hold")
 	}
-	if used := show(false1, good); used <= 0 || used >= pbft.MaxBook || !all[1].Proven() || all[0].Proven() {
+	if used := show(false1, good); used <= 0 || used >= message.MaxBook || !all[1].Proven() || all[0].Proven() {
 		t.Errorf("used %d, %+v", used, all)
 	}
-	if show(good) != pbft.MaxBook {
+	if show(good) != message.MaxBook {
 		t.Error("the same again is news")
 	}
 }
@@ -93,7 +93,7 @@ func TestLiarCannotKeepBackWhatAnotherHolds(t *testing.T) {
 
 func TestLiarCannotListMoreThanAReplicaHolds(t *testing.T) {
 	g := newAccusers()
-	var flood []pbft.EvidenceRef
+	var flood []message.EvidenceRef
 	for size := range 100 {
 		flood = append(flood, g.item(0, 0, size).Ref())
 	}
@@ -105,12 +105,12 @@ func TestLiarCannotListMoreThanAReplicaHolds(t *testing.T) {
 }
 
 func TestWitnessedItemsAreAskedForAfterSignedOnes(t *testing.T) {
-	all := []Exhibit{{EvidenceRef: pbft.EvidenceRef{Charge: pbft.ChargeJunk}, Seen: []int{1}},
-		{EvidenceRef: pbft.EvidenceRef{Charge: pbft.ChargeEquivocation}, Seen: []int{0, 1}}}
+	all := []Exhibit{{EvidenceRef: message.EvidenceRef{Charge: message.ChargeJunk}, Seen: []int{1}},
+		{EvidenceRef: message.EvidenceRef{Charge: message.ChargeEquivocation}, Seen: []int{0, 1}}}
 	if wanted, _ := assignItems(all, []int{1, 1}, 0); len(wanted[0]) != 1 || len(wanted[1]) > 0 {
 		t.Errorf("while a proof is missing, the replicas are asked for %v", wanted)
 	}
-	all[1].Item = new(pbft.Evidence)
+	all[1].Item = new(message.Evidence)
 	if wanted, _ := assignItems(all, []int{1, 1}, 1); len(wanted[1]) != 1 {
 		t.Errorf("with the proof, the replicas are asked for %v", wanted)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 var scanOfAll = kv.Scan{Op: kv.Barrier{Keys: allKeys}}
@@ -75,7 +74,7 @@ func TestRememberedLackLeadsToNoLegacyLogin(t *testing.T) {
 		if op, _ := kv.DecodeOp(k.Op); !isSingleUseLogin(op) {
 			t.Errorf("the client sends a %T", op)
 		}
-		return conn.Outcome{Err: &Error{Outcome: pbft.OutcomeNotDone, Err: ErrDenied}}
+		return conn.Outcome{Err: &Error{Outcome: OutcomeNotDone, Err: ErrDenied}}
 	})
 	c.noteLack(protocol.SingleUseLogins, kv.LoginChallenge{}, errLacksFeature)
 	if _, err := (credential{user: "ann", key: testKey(2)}).logIn(t.Context(), c); !errors.Is(err, ErrDenied) {

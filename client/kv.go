@@ -5,7 +5,6 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Execute has one operation of the store executed; one that is kv.ReadOnly is
@@ -119,10 +118,10 @@ func decodeAnswer(answer []byte) (kv.Result, error) {
 	result, err := kv.DecodeResult(answer)
 	switch {
 	case err != nil && len(answer) == 0:
-		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Next: conn.UnknownAdvice + "; request a smaller range",
+		return kv.Result{}, &Error{Outcome: OutcomeUnknown, Next: conn.UnknownAdvice + "; request a smaller range",
 			Cause: "the result was omitted because it is too large"}
 	case err != nil:
-		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Cause: "the answer is not a key-value result: the cluster runs a custom state machine or another release", Next: "use the client program and release that belong to the cluster"}
+		return kv.Result{}, &Error{Outcome: OutcomeUnknown, Cause: "the answer is not a key-value result: the cluster runs a custom state machine or another release", Next: "use the client program and release that belong to the cluster"}
 	case result.Code != kv.CodeOK:
 		return result, refusedBy(result.Code)
 	}
@@ -141,7 +140,7 @@ func replyOf[R kv.Reply](result kv.Result, err error) (reply R, revision int64, 
 	}
 	reply, ok := result.Reply.(R)
 	if !ok {
-		return reply, result.Revision, &Error{Outcome: pbft.OutcomeUnknown, Cause: "the operation was executed, but its result has an unexpected type", Next: "use the release that the cluster runs"}
+		return reply, result.Revision, &Error{Outcome: OutcomeUnknown, Cause: "the operation was executed, but its result has an unexpected type", Next: "use the release that the cluster runs"}
 	}
 	return reply, result.Revision, nil
 }

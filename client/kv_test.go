@@ -4,8 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // TestEmptyAnswer: an answer without a byte may stand for an operation that
@@ -13,7 +11,7 @@ import (
 func TestEmptyAnswer(t *testing.T) {
 	_, err := decodeAnswer(nil)
 	var e *Error
-	if !errors.As(err, &e) || e.Outcome != pbft.OutcomeUnknown || strings.Contains(e.Cause, "done") || e.Next == "" {
+	if !errors.As(err, &e) || e.Outcome != OutcomeUnknown || strings.Contains(e.Cause, "done") || e.Next == "" {
 		t.Errorf("%v", err)
 	}
 }

@@ -10,15 +10,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 type forgery func([]kv.KV) []kv.KV
@@ -35,14 +35,14 @@ var forgeries = map[string]forgery{
 // wrong digests for the pages of others.
 type pageForger struct {
 	host.Outbox
-	cfg    *pbft.Config
+	cfg    *message.Config
 	self   int
 	forge  *atomic.Pointer[forgery] // nil: it is honest
 	forged *atomic.Int32            // pages
 }
 
 func (o pageForger) ToClient(key auth.PublicKey, f *wire.Frame) {
-	if m, err := pbft.Decode(o.cfg, f); err == nil {
+	if m, err := message.Decode(o.cfg, f); err == nil {
 		if a, ok := m.ReadAnswer(); ok && len(a.Items) > 0 && o.forge.Load() != nil {
 			o.change(&a.Items[0], *o.forge.Load())
 			f = a.Frame(o.cfg, o.self)
@@ -51,12 +51,12 @@ func (o pageForger) ToClient(key auth.PublicKey, f *wire.Frame) {
 	o.Outbox.ToClient(key, f)
 }
 
-func (o pageForger) change(x *pbft.ReadItem, forge forgery) {
+func (o pageForger) change(x *message.ReadItem, forge forgery) {
 	result, _ := kv.DecodeResult(x.Result)
 	if page, ok := result.Reply.(kv.RangeReply); ok && len(page.KVs) > 0 {
 		page.KVs = forge(page.KVs)
 		x.Result = kv.Result{Reply: page}.Encode()
-		x.Digest = pbft.ResultDigest(x.Result)
+		x.Digest = message.ResultDigest(x.Result)
 		o.forged.Add(1)
 	} else if !x.Full {
 		x.Digest[0]++
@@ -78,7 +78,7 @@ func newForgedList(t *testing.T) (*forgedList, *client.Client) {
 	g := testcluster.Genesis(4)
 	g.Demo = true
 	l := &forgedList{T: t, cluster: testcluster.Create(t, g)}
-	l.cluster.Start(0, node.Options{Behave: func(cfg *pbft.Config, self int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+	l.cluster.Start(0, node.Options{Behave: func(cfg *message.Config, self int, _ auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 		return pageForger{next, cfg, self, &l.forge, &l.forged}, nil
 	}})
 	for id := 1; id < 4; id++ {
@@ -201,14 +201,14 @@ func TestListEndsAtACompactionOrRevocation(t *testing.T) {
 // are questions that the client has put only to others.
 type skipCounter struct {
 	host.Outbox
-	cfg     *pbft.Config
+	cfg     *message.Config
 	last    uint64 // nonce of the previous answer
 	skipped *atomic.Int32
 }
 
 func (o *skipCounter) ToClient(key auth.PublicKey, f *wire.Frame) {
-	if m, err := pbft.Decode(o.cfg, f); err == nil {
-		if a, ok := m.ReadAnswer(); ok && len(a.Items) > 0 && a.Items[0].Kind == pbft.ReadRows {
+	if m, err := message.Decode(o.cfg, f); err == nil {
+		if a, ok := m.ReadAnswer(); ok && len(a.Items) > 0 && a.Items[0].Kind == message.ReadRows {
 			if a.Nonce == o.last+2 || a.Nonce == o.last+3 {
 				o.skipped.Add(1)
 			}
@@ -225,7 +225,7 @@ func TestLaterPagesSpareReplicas(t *testing.T) {
 	g.Demo = true
 	var skipped atomic.Int32
 	l := &forgedList{T: t, cluster: testcluster.Start(t, g, node.Options{
-		Behave: func(cfg *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+		Behave: func(cfg *message.Config, _ int, _ auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 			return &skipCounter{Outbox: next, cfg: cfg, skipped: &skipped}, nil
 		}})}
 	c := l.connect()

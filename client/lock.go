@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Keep keeps a lease alive until ctx ends. It returns sooner, with an error, once the
@@ -123,7 +122,7 @@ func (c *Client) turn(ctx context.Context, all kv.Interval, mine int64, follow F
 		case err != nil:
 			return 0, err
 		case len(last.KVs) == 0 || last.KVs[0].Create != mine:
-			return 0, &Error{Outcome: pbft.OutcomeNotDone, Cause: ErrLockLost.Error(), Next: "begin again", Err: ErrLockLost}
+			return 0, &Error{Outcome: OutcomeNotDone, Cause: ErrLockLost.Error(), Next: "begin again", Err: ErrLockLost}
 		case len(last.KVs) == 1:
 			return now, nil
 		}

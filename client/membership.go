@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // NodeIDs returns the node ID of each seat of Members, or -1 for a newcomer whose ID the
@@ -21,7 +21,7 @@ func (c *Client) Members() *placement.Configuration { return c.conn.Members().Pl
 // can follow them to that group's members.
 //
 // Deprecated: A client with a directory records this history there; read it with [ReadEpochs].
-func (c *Client) Closings() []*pbft.Closing { return c.conn.Router.Closings() }
+func (c *Client) Closings() []*message.Closing { return c.conn.Router.Closings() }
 
 // Change asks for a configuration that follows the present one, and returns
 // once it is in force here. The change proves itself: see placement.Sign. The
@@ -35,7 +35,7 @@ func (c *Client) Change(ctx context.Context, next *placement.Configuration, by, 
 		return Refuse("look at `tagma node ls`", "the group refuses the change: %v", err)
 	}
 	if err := c.Await(ctx, func(m *placement.Configuration) bool { return m.Epoch >= next.Epoch }); err != nil {
-		return &Error{Outcome: pbft.OutcomeUnknown, Cause: "the change is committed but not active yet, and may still take effect; " + c.conn.Members().Reachable(), Next: "see `tagma node ls`", Err: err}
+		return &Error{Outcome: OutcomeUnknown, Cause: "the change is committed but not active yet, and may still take effect; " + c.conn.Members().Reachable(), Next: "see `tagma node ls`", Err: err}
 	}
 	return nil
 }

@@ -4,15 +4,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
-func configOfSize(n int) *pbft.Config { return &pbft.Config{Members: make([]auth.PublicKey, n)} }
+func configOfSize(n int) *message.Config { return &message.Config{Members: make([]auth.PublicKey, n)} }
 
 func TestOneMemberDecidesNeitherVersionNorFingerprint(t *testing.T) {
 	correct := MemberVersion{Active: 1, Fingerprints: []wire.Digest{{1}}}

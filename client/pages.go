@@ -8,8 +8,8 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Pages reads a range that may be longer than one answer, all at one revision, and calls
@@ -47,8 +47,8 @@ var errReadsPending = Refuse("read again, with a longer timeout", "not sent in t
 // the whole read linearizable, and the others f+1 replicas that are no older than that one.
 type pager struct {
 	c       *Client
-	horizon pbft.Horizon // zero: the next page needs a quorum
-	of      []byte       // the keyspace that gave it; that of a route changes with a split
+	horizon session.Horizon // zero: the next page needs a quorum
+	of      []byte          // the keyspace that gave it; that of a route changes with a split
 
 	maxAge time.Duration // if positive, the first page is a stale read
 }
@@ -66,7 +66,7 @@ func (p *pager) read(ctx context.Context, op kv.Op, long bool) (kv.Result, error
 
 func (p *pager) readFrom(ctx context.Context, c *Client, op kv.Op, long bool) (kv.Result, error) {
 	if !bytes.Equal(p.of, c.conn.Name) {
-		p.horizon = pbft.Horizon{}
+		p.horizon = session.Horizon{}
 	}
 	raw, err := c.encode(ctx, op)
 	if err != nil {

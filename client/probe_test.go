@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 func TestProbeEndsWhenAReplicaDisconnects(t *testing.T) {

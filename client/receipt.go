@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/shard"
@@ -19,10 +19,10 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // MaxReceipt bounds a receipt, in bytes.
@@ -90,7 +90,7 @@ type ReceiptOptions struct {
 	Anchor *TrustAnchor
 	// Epochs is the membership history that the verifier knows, as from [ReadEpochs]. A receipt
 	// that contradicts it is invalid. Unlike with Anchor, a receipt from a past epoch is valid.
-	Epochs []*pbft.Closing
+	Epochs []*message.Closing
 }
 
 // VerifyReceipt checks a receipt offline, trusting only the genesis. m is the cluster's

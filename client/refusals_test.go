@@ -10,17 +10,17 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // answering returns a client whose every operation has the same result.
@@ -146,7 +146,7 @@ func TestTransactionAboveTheLimitsIsNotSent(t *testing.T) {
 }
 
 func TestPartThatWasNotSentInTimeAbortsOnlyTheAttempt(t *testing.T) {
-	p := attemptPart{share: &share{c: answering(t, nil)}, err: &Error{Outcome: pbft.OutcomeNotDone, Cause: "not sent"}}
+	p := attemptPart{share: &share{c: answering(t, nil)}, err: &Error{Outcome: OutcomeNotDone, Cause: "not sent"}}
 	for _, late := range []bool{false, true} {
 		if err := p.refusal(t.Context(), late); errors.Is(err, errAborted) != late || Unknown(err) {
 			t.Errorf("late %t: %v", late, err)
@@ -180,7 +180,7 @@ func TestOneMemberCannotReportTheUsage(t *testing.T) {
 
 func TestRefusedWriteNamesTheSharedQuota(t *testing.T) {
 	g := newScriptedGroup(t)
-	g.order = func(int, []byte) (pbft.ReplyStatus, []byte) { return pbft.OverQuota, nil }
+	g.order = func(int, []byte) (message.ReplyStatus, []byte) { return message.OverQuota, nil }
 	g.query = func(int, []byte) []byte { return codec.Encode(&directory.Quota{Pattern: "def*", Bytes: 1 << 20}) }
 	_, _, err := g.connect(clientKey, "").Put(t.Context(), kv.Put{Key: []byte("k")})
 	if expectError(t, "Put", err, `"def*" have reached their quota of 1MiB`); !errors.Is(err, ErrQuota) || Unknown(err) {

@@ -9,21 +9,22 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/proof"
+	"github.com/tagma-db/tagma/internal/state/storage"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // scriptedGroup is four members on loopback that serve the keyspaces of a model, as a test tells
@@ -35,9 +36,9 @@ type scriptedGroup struct {
 
 	turn  sync.Mutex
 	epoch *directory.Epoch
-	query func(seat int, op []byte) []byte                     // a read of the cluster keyspace
-	order func(seat int, op []byte) (pbft.ReplyStatus, []byte) // a request of one operation
-	prove func(seat int, q *control.Query) *control.Proof      // nil is silence
+	query func(seat int, op []byte) []byte                        // a read of the cluster keyspace
+	order func(seat int, op []byte) (message.ReplyStatus, []byte) // a request of one operation
+	prove func(seat int, q *control.Query) *control.Proof         // nil is silence
 }
 
 // clientKey is the number of the only client of a testGenesis.
@@ -112,9 +113,9 @@ func (g *scriptedGroup) answer(seat int, from auth.PublicKey, f *wire.Frame) *wi
 		return p.Frame(cfg.Cluster)
 	}
 	if f.Epoch < cfg.Epoch {
-		return (&pbft.Epochs{Closings: g.epoch.Chain}).Frame(cfg)
+		return (&message.Epochs{Closings: g.epoch.Chain}).Frame(cfg)
 	}
-	m, err := pbft.Decode(cfg, f)
+	m, err := message.Decode(cfg, f)
 	if err != nil {
 		return nil
 	}
@@ -125,20 +126,20 @@ func (g *scriptedGroup) answer(seat int, from auth.PublicKey, f *wire.Frame) *wi
 	if !ok {
 		return nil
 	}
-	reply, results := pbft.Reply{Session: q.Session, Number: q.Number, Seq: 1, Status: pbft.Done, Full: true}, wire.Writer{}
+	reply, results := message.Reply{Session: q.Session, Number: q.Number, Seq: 1, Status: message.Done, Full: true}, wire.Writer{}
 	q.Each(func(op []byte) {
-		if status, result := g.order(seat, op); status == pbft.Done {
-			pbft.EncodeResults(&results, result)
+		if status, result := g.order(seat, op); status == message.Done {
+			message.EncodeResults(&results, result)
 		} else {
-			pbft.EncodeRejected(&results, status)
+			message.EncodeRejected(&results, status)
 		}
 	})
-	reply.Result, reply.Digest = results.B, pbft.ResultDigest(results.B)
+	reply.Result, reply.Digest = results.B, message.ResultDigest(results.B)
 	return reply.Frame(cfg, seat)
 }
 
-func (g *scriptedGroup) read(seat int, from auth.PublicKey, q *pbft.Read) *pbft.ReadAnswer {
-	a := &pbft.ReadAnswer{Nonce: q.Nonce, Seq: 1}
+func (g *scriptedGroup) read(seat int, from auth.PublicKey, q *message.Read) *message.ReadAnswer {
+	a := &message.ReadAnswer{Nonce: q.Nonce, Seq: 1}
 	for _, op := range q.Ops {
 		var out conn.Outcome
 		if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
@@ -146,7 +147,7 @@ func (g *scriptedGroup) read(seat int, from auth.PublicKey, q *pbft.Read) *pbft.
 		} else {
 			out = g.execute(from, q.Keyspace, &conn.Call{Op: op, Read: true})
 		}
-		a.Items = append(a.Items, pbft.ReadItem{Version: out.Version, Digest: pbft.ResultDigest(out.Result), Full: true, Result: out.Result})
+		a.Items = append(a.Items, message.ReadItem{Version: out.Version, Digest: message.ResultDigest(out.Result), Full: true, Result: out.Result})
 	}
 	return a
 }
@@ -159,7 +160,7 @@ func (g *scriptedGroup) stable(root, mark wire.Digest) []byte {
 	body.Raw(slices.Concat(root[:], mark[:]))
 	votes.U16(3)
 	for seat := range 3 {
-		header := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: g.epoch.Config.Cluster, Author: uint16(seat)}
+		header := wire.Header{Kind: uint8(message.KindCheckpoint), Cluster: g.epoch.Config.Cluster, Author: uint16(seat)}
 		votes.Bytes(wire.EncodeSigned(header, body.B, auth.NewSigner(testKey(seat)).Sign).Raw())
 	}
 	return votes.B
@@ -172,7 +173,7 @@ func (g *scriptedGroup) shrink() {
 	w.Bytes(next.Encode())
 	w.Bytes(g.stable(wire.Digest{1}, next.Digest()))
 	r := wire.NewReader(w.B)
-	g.epoch = g.epoch.After(0, []*pbft.Closing{pbft.DecodeClosing(&r)})
+	g.epoch = g.epoch.After(0, []*message.Closing{message.DecodeClosing(&r)})
 }
 
 // checkpoint certifies the model's keyspaces as they are, and returns a correct member's prove for that state.

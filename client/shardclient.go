@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // tablePart makes a Client that of a part of a table. The client of a route has no node, and
@@ -38,9 +37,9 @@ const (
 
 var (
 	// errSplit says that a shard has done nothing, and that its children are known.
-	errSplit = &Error{Outcome: pbft.OutcomeNotDone, Err: kv.CodeSplit, Cause: "the table's shard has split", Next: "try again"}
+	errSplit = &Error{Outcome: OutcomeNotDone, Err: kv.CodeSplit, Cause: "the table's shard has split", Next: "try again"}
 	// errShardGone says that a shard of an existing table has done nothing, because it has no header.
-	errShardGone = &Error{Outcome: pbft.OutcomeNotDone, Err: kv.CodeNoShard, Cause: "a shard of the table is missing: its keyspace was deleted, or lost in a recovery",
+	errShardGone = &Error{Outcome: OutcomeNotDone, Err: kv.CodeNoShard, Cause: "a shard of the table is missing: its keyspace was deleted, or lost in a recovery",
 		Next: "try again; if it stays missing, restore the table from a backup"}
 )
 

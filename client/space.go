@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // ErrQuota is within the Error of an operation that a quota has rejected.
@@ -158,7 +157,7 @@ func (c *Client) defragment(ctx context.Context) (slot int64, _ error) {
 	for {
 		u, reports, err := c.spaceReports(ctx)
 		if err != nil {
-			return 0, &Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "stopped waiting for the defragmentation, which continues in the background", Next: "use a longer timeout to wait for it"}
+			return 0, &Error{Outcome: OutcomeUnknown, Err: err, Cause: "stopped waiting for the defragmentation, which continues in the background", Next: "use a longer timeout to wait for it"}
 		}
 		if slot == 0 {
 			slot = u.Executed

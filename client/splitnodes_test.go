@@ -7,10 +7,10 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // TestShardSplitsForItsSize reads a table back through a client that has not heard of its split.
@@ -22,7 +22,7 @@ func TestShardSplitsForItsSize(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx, params, genesis := t.Context(), pbft.Defaults(), testcluster.Genesis(4)
+	ctx, params, genesis := t.Context(), message.Defaults(), testcluster.Genesis(4)
 	params.Quiet = 10
 	genesis.Params = client.NewGenesisParams(params)
 	genesis.Settings = map[string]string{"rebalance": "on", directory.ShardBytesName: "256KiB"}

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // AnyAge as the maxAge of a stale read accepts any state that the group has really had. It suits a read whose
 // revision a later transaction compares, because an old value then only costs a retry.
-const AnyAge = pbft.AnyAge
+const AnyAge = session.AnyAge
 
 // GetStale is [Client.Get] from the nearest f+1 replicas, and not from a quorum.
 //

@@ -5,16 +5,16 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Probe is what one replica says of itself when it is asked.
 type Probe struct {
-	ID        int           // the seat; see Client.NodeIDs
-	Connected bool          // a link is made
-	Failure   string        // why not, if that is known
-	Report    *pbft.Report  // nil: it did not answer in time
-	After     time.Duration // how long the answer took
+	ID        int             // the seat; see Client.NodeIDs
+	Connected bool            // a link is made
+	Failure   string          // why not, if that is known
+	Report    *message.Report // nil: it did not answer in time
+	After     time.Duration   // how long the answer took
 }
 
 // Probe asks every replica for a report and waits until all that are connected
@@ -35,9 +35,9 @@ func probesOf(answers []conn.Answer) []Probe {
 
 // Answer is what one replica replied to an operation that was put to all.
 type Answer struct {
-	Reply    *pbft.Reply   // its first outcome, or that it has no space; nil: none came in time
-	Disputed bool          // it said two different things, or sent a result that its digest denies
-	After    time.Duration // from the first sending until it came
+	Reply    *message.Reply // its first outcome, or that it has no space; nil: none came in time
+	Disputed bool           // it said two different things, or sent a result that its digest denies
+	After    time.Duration  // from the first sending until it came
 }
 
 // Survey has operations executed one after the other in a session of its own
@@ -58,7 +58,7 @@ func (c *Client) Survey(ctx context.Context, ops ...[]byte) [][]Answer {
 
 // Agreed is the outcome that at least weak replicas vouch for, and the
 // replicas that said otherwise; nil if there is none yet.
-func Agreed(answers []Answer, weak int) (agreed *pbft.Reply, liars []int) {
+func Agreed(answers []Answer, weak int) (agreed *message.Reply, liars []int) {
 	replies := make([]conn.Answer, len(answers))
 	for seat, a := range answers {
 		replies[seat] = conn.Answer{Reply: a.Reply, Disputed: a.Disputed}

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
-func done(seq pbft.Seq, digest byte) *pbft.Reply {
-	p := &pbft.Reply{Seq: seq, Status: pbft.Done}
+func done(seq message.Seq, digest byte) *message.Reply {
+	p := &message.Reply{Seq: seq, Status: message.Done}
 	p.Digest[0] = digest
 	return p
 }
@@ -25,7 +25,7 @@ func TestAgreed(t *testing.T) {
 		{"one other slot", []Answer{{Reply: done(1, 1)}, {Reply: done(1, 1)}, {Reply: done(2, 1)}, {}}, true, []int{2}},
 		{"no two agree", []Answer{{Reply: done(1, 1)}, {Reply: done(1, 2)}, {}, {}}, false, nil},
 		{"nothing came", make([]Answer, 4), false, nil},
-		{"an error is no lie", []Answer{{Reply: done(1, 1)}, {Reply: done(1, 1)}, {Reply: &pbft.Reply{Status: pbft.TooOld}}, {}}, true, nil},
+		{"an error is no lie", []Answer{{Reply: done(1, 1)}, {Reply: done(1, 1)}, {Reply: &message.Reply{Status: message.TooOld}}, {}}, true, nil},
 		{"one against itself", []Answer{{Reply: done(1, 1)}, {Reply: done(1, 1)}, {Reply: done(1, 1), Disputed: true}, {}}, true, []int{2}},
 	} {
 		agreed, liars := Agreed(c.answers, 2)

@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Table is a set of keys that is hashed over several keyspaces, its shards, and so over
@@ -268,6 +267,6 @@ func partialFailure(errs []error) error {
 	if lacksSpace(first) {
 		next = "make room and repeat it, or undo it, which needs no space"
 	}
-	return &Error{Outcome: pbft.OutcomeUnknown, Err: first, Next: next,
+	return &Error{Outcome: OutcomeUnknown, Err: first, Next: next,
 		Cause: fmt.Sprintf("the operation may have taken effect on only some shards (%v)", first)}
 }

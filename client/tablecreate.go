@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // A table exists once its descriptor is stored. Before that, its shards get their headers if it
@@ -252,7 +251,7 @@ func (t *Table) publishProtected(ctx context.Context, password string) error {
 		return err
 	}
 	if err := rulesOf(t.home).enable(ctx, secret); err != nil {
-		return &Error{Outcome: pbft.OutcomeUnknown, Err: err, Next: "repeat the creation with the same password",
+		return &Error{Outcome: OutcomeUnknown, Err: err, Next: "repeat the creation with the same password",
 			Cause: "the table exists, but its descriptor may not be protected yet (" + causeOf(err) + ")"}
 	}
 	return nil

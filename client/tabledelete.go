@@ -10,11 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // DeleteTable deletes a table with its shards, history and users, and has the replicas
@@ -146,7 +145,7 @@ func (t *Table) drop(ctx context.Context, opened int64, last []byte) error {
 		if lacksSpace(err) {
 			next = "free disk space or raise the quota, or run `tagma upgrade`, and repeat the deletion"
 		}
-		return &Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the table may be partly deleted (" + causeOf(err) + ")", Next: next}
+		return &Error{Outcome: OutcomeUnknown, Err: err, Cause: "the table may be partly deleted (" + causeOf(err) + ")", Next: next}
 	}
 	return nil
 }

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // backUp returns the function that restores the table "t", as replicas do. Call that with mu held.

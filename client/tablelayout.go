@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // The number of shards with which a table starts. DefaultShards is that of a fixed table, and
@@ -37,7 +36,7 @@ var (
 )
 
 func tableError(kind error, next, cause string, args ...any) *Error {
-	return &Error{Outcome: pbft.OutcomeNotDone, Err: kind, Cause: fmt.Sprintf(cause, args...), Next: next}
+	return &Error{Outcome: OutcomeNotDone, Err: kind, Cause: fmt.Sprintf(cause, args...), Next: next}
 }
 
 // TableLayout says how a table spreads its keys. It cannot change.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Stored tables depend on these values, which were computed independently with Python's hashlib.
@@ -56,7 +55,7 @@ func TestTablePartialFailure(t *testing.T) {
 }
 
 func TestTableWriteIsIncompleteOnlyIfEveryShardHasTakenIt(t *testing.T) {
-	lost := &Error{Outcome: pbft.OutcomeUnknown, Err: ErrIncomplete}
+	lost := &Error{Outcome: OutcomeUnknown, Err: ErrIncomplete}
 	for other, want := range map[error]bool{nil: true, lost: true, unknown("timeout"): false, refusedBy(kv.CodeDenied): false} {
 		err := partialFailure([]error{lost, other})
 		if !Unknown(err) || errors.Is(err, ErrIncomplete) != want || strings.Contains(err.Error(), "only some shards") == want {

@@ -16,10 +16,10 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // growingTable is a table on real nodes, with what was written to it.
@@ -126,7 +126,7 @@ func (g *growingTable) watch(t *client.Table) *versionLog {
 
 func TestShardSplitsUnderLoad(t *testing.T) {
 	t.Parallel()
-	params, genesis := pbft.Defaults(), testcluster.Genesis(4)
+	params, genesis := message.Defaults(), testcluster.Genesis(4)
 	params.Quiet = 10
 	genesis.Params = client.NewGenesisParams(params)
 	cluster := testcluster.Start(t, genesis, node.Options{})

@@ -7,14 +7,13 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // The tests of interruptions derive hundreds of keys. Package compat pins the real cost.
@@ -88,7 +87,7 @@ func (m *model) client(key, writes int) *Client {
 }
 
 func unknown(cause string) *Error {
-	return &Error{Outcome: pbft.OutcomeUnknown, Cause: cause, Next: conn.UnknownAdvice}
+	return &Error{Outcome: OutcomeUnknown, Cause: cause, Next: conn.UnknownAdvice}
 }
 
 func (m *model) execute(key auth.PublicKey, keyspace []byte, k *conn.Call) conn.Outcome {
@@ -115,9 +114,9 @@ func (m *model) execute(key auth.PublicKey, keyspace []byte, k *conn.Call) conn.
 	case full && rows.bytes()+rows.tombstone == 0 && (m.protocol < protocol.V3 || !store.Drops(k.Op)):
 		return conn.Outcome{Err: unknown(control.DisksFull)}
 	case full && store.Grows(k.Op):
-		return conn.Outcome{Err: &Error{Outcome: pbft.OutcomeNotDone, Err: ErrNoSpace}}
+		return conn.Outcome{Err: &Error{Outcome: OutcomeNotDone, Err: ErrNoSpace}}
 	case m.quota > 0 && rows.bytes() >= m.quota && store.Grows(k.Op):
-		return conn.Outcome{Err: &Error{Outcome: pbft.OutcomeNotDone, Err: ErrQuota}}
+		return conn.Outcome{Err: &Error{Outcome: OutcomeNotDone, Err: ErrQuota}}
 	}
 	result := store.Execute(rows, call)
 	if rows.dropped {

@@ -12,10 +12,10 @@ import (
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // ReceiptTable is the table of which a Receipt proves the contents: its keys belong to no
@@ -39,7 +39,7 @@ type tableEvidence struct {
 func (e *tableEvidence) Code(c *codec.Coder) {
 	e.descriptor.Code(c)
 	e.keys.Code(c)
-	codec.List(c, &e.keyspaces, 1<<16, func(name *[]byte, c *codec.Coder) { c.Bytes(name, pbft.MaxKeyspace) })
+	codec.List(c, &e.keyspaces, 1<<16, func(name *[]byte, c *codec.Coder) { c.Bytes(name, message.MaxKeyspace) })
 	c.Require(e.keys.Paged && len(e.keyspaces) == len(e.keys.Pages) && len(e.keyspaces) > 0 && bytes.Equal(e.keyspaces[0], e.keys.Query.Keyspace))
 }
 

@@ -9,14 +9,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // splitLocked splits a keyspace by so many levels at once, if it is a shard above a depth.

@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // TimeReason says why a time was refused.
@@ -117,7 +116,7 @@ func (r *timeResolver) resolve(ctx context.Context, at time.Time) (shardRevision
 			return nil, err
 		}
 	}
-	return nil, &Error{Outcome: pbft.OutcomeNotDone, Err: e, Cause: fmt.Sprintf("cannot read at %s: %v", formatTime(at), e), Next: e.advice()}
+	return nil, &Error{Outcome: OutcomeNotDone, Err: e, Cause: fmt.Sprintf("cannot read at %s: %v", formatTime(at), e), Next: e.advice()}
 }
 
 // ask reads the clocks first, because the present revision is right only once the second has begun.

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/importmark"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // A compaction keeps the tombstones of its own revision, because a watch may start there. They can
@@ -65,7 +64,7 @@ func afterSkip(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &Error{Outcome: pbft.OutcomeUnknown, Err: err, Next: "repeat it to complete it",
+	return &Error{Outcome: OutcomeUnknown, Err: err, Next: "repeat it to complete it",
 		Cause: "a revision was skipped, but the space may not be free yet (" + causeOf(err) + ")"}
 }
 

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/proof"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // MaxTrustAnchor bounds the file of a TrustAnchor, in bytes.

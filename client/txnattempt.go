@@ -15,7 +15,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 const (
@@ -127,7 +126,7 @@ func (a *attempt) run(ctx context.Context, end time.Time) (succeeded bool, _ err
 		return false, failed.refusal(ctx, late)
 	}
 	cause, next := advice.Split(failed.err)
-	return false, &Error{Outcome: pbft.OutcomeUnknown, Err: failed.err, Next: next,
+	return false, &Error{Outcome: OutcomeUnknown, Err: failed.err, Next: next,
 		Cause: fmt.Sprintf("the transaction commits in all keyspaces or in none, but %s has not answered its part, and %s has not confirmed an abort: %s",
 			failed.describe(), a.coordinator.describe(), cause)}
 }
@@ -198,7 +197,7 @@ func timedOut(ctx context.Context) bool {
 	return ok && time.Until(deadline) < 2*tick
 }
 
-var errNoAnswer = &Error{Outcome: pbft.OutcomeUnknown, Cause: "no answer has arrived", Next: conn.UnknownAdvice}
+var errNoAnswer = &Error{Outcome: OutcomeUnknown, Cause: "no answer has arrived", Next: conn.UnknownAdvice}
 
 // failure returns the part whose error says most: a lasting refusal, else any refusal, else a timeout.
 func (a *attempt) failure() *attemptPart {
@@ -297,7 +296,7 @@ func (a *attempt) results(succeeded bool) (results [][]kv.Reply, err error) {
 		if len(replies) != len(ops) {
 			var complete bool
 			if replies, complete = emptyReplies(ops); !complete {
-				err = &Error{Outcome: pbft.OutcomeUnknown, Err: ErrIncomplete, Next: "do not repeat the transaction",
+				err = &Error{Outcome: OutcomeUnknown, Err: ErrIncomplete, Next: "do not repeat the transaction",
 					Cause: fmt.Sprintf("the transaction committed and ran its %s branch, but the results from %s were lost", name, p.describe())}
 			}
 		}

@@ -11,13 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // script is a model in which a test answers the operations that need a ledger.
@@ -159,7 +159,7 @@ func TestRefusalIsDefiniteWithoutAnAnswerToCancel(t *testing.T) {
 	scripted(t, func(s *script) {
 		s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
 			if _, ok := op.(kv.Prepare); ok && keyspace == "b" {
-				return nil, &Error{Outcome: pbft.OutcomeNotDone, Err: ErrQuota}
+				return nil, &Error{Outcome: OutcomeNotDone, Err: ErrQuota}
 			}
 			return nil, errNoAnswer
 		}

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // besieged has real ledgers, in which a hostile reader keeps places and locks for the key "k".

@@ -9,17 +9,18 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // CanEnable returns nil if every member can move to the given protocol version,
@@ -85,7 +86,7 @@ func (c *Client) Upgrade(ctx context.Context, version int, operator auth.Signer)
 	defer cancel()
 	for pause := tick; c.Versions(ctx).Active() < version; pause = flow.Backoff(pause, tick, time.Second) {
 		if !c.conn.Router.Pause(ctx, pause) {
-			return &Error{Outcome: pbft.OutcomeUnknown, Cause: fmt.Sprintf("the upgrade has started, but protocol version %d is not in force yet", version),
+			return &Error{Outcome: OutcomeUnknown, Cause: fmt.Sprintf("the upgrade has started, but protocol version %d is not in force yet", version),
 				Next: "`tagma upgrade` names the nodes that it waits for"}
 		}
 	}
@@ -145,7 +146,7 @@ func (p ControlPlane) Enable(ctx context.Context, order *directory.Proposal) err
 		return errMembersChanged()
 	}
 	if err := directory.Superseded(result.Refusal); err != nil {
-		return &Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "another party has submitted this upgrade or another command first", Next: "see `tagma upgrade`"}
+		return &Error{Outcome: OutcomeUnknown, Err: err, Cause: "another party has submitted this upgrade or another command first", Next: "see `tagma upgrade`"}
 	}
 	if result.Refusal != "" {
 		return Refuse("", "%s", result.Refusal)
@@ -173,7 +174,7 @@ func (p ControlPlane) enableDirectory(ctx context.Context, upgrade protocol.Upgr
 	return err
 }
 
-func epochMembers(cfg *pbft.Config) protocol.Group {
+func epochMembers(cfg *message.Config) protocol.Group {
 	return protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Members: cfg.Members}
 }
 

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // The errors advise replacing a node, so they must not name a seat as if it were one.

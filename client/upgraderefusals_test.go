@@ -5,14 +5,15 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // upgradeScript is a group whose members would upgrade to the newest version, unless a test edits it.
@@ -46,9 +47,9 @@ func (s *upgradeScript) upgrade() error {
 		}
 		return status.Encode()
 	}
-	s.order = func(seat int, _ []byte) (pbft.ReplyStatus, []byte) {
+	s.order = func(seat int, _ []byte) (message.ReplyStatus, []byte) {
 		s.enabled[seat] = true
-		return pbft.Done, s.result
+		return message.Done, s.result
 	}
 	return s.connect(clientKey, string(pbft.ClusterKeyspace)).Upgrade(ctx, protocol.Newest, auth.NewSigner(testKey(101)))
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // ErrNoProof is within the Error of a verified read for which no replica has sent an
@@ -346,7 +345,7 @@ func (r *verifiedRead) unproven(code kv.Code) error {
 	if why == nil {
 		why = append(why, "no replica could be asked")
 	}
-	e := &Error{Outcome: pbft.OutcomeNotDone, Err: ErrNoProof, Cause: fmt.Sprintf("%v (%s)", ErrNoProof, strings.Join(why, "; ")), Next: "see `tagma status`"}
+	e := &Error{Outcome: OutcomeNotDone, Err: ErrNoProof, Cause: fmt.Sprintf("%v (%s)", ErrNoProof, strings.Join(why, "; ")), Next: "see `tagma status`"}
 	if code != kv.CodeOK {
 		e.Err, e.Next = errors.Join(ErrNoProof, code), codeNext[code]
 	} else if r.needsAllKeys {

@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // NewestProtocol returns the newest protocol version that this build supports.
@@ -97,12 +97,12 @@ func versionsOf(answers []conn.Answer) Versions {
 	return versions
 }
 
-func memberVersion(a *pbft.ReadAnswer) MemberVersion {
-	if len(a.Items) == 0 || a.Items[0].Kind != pbft.ReadRows { // its build predates the query
+func memberVersion(a *message.ReadAnswer) MemberVersion {
+	if len(a.Items) == 0 || a.Items[0].Kind != message.ReadRows { // its build predates the query
 		return MemberVersion{Supported: protocol.Oldest, Active: protocol.Oldest, ActiveMachine: 1, OldestMachine: 1, NewestMachine: 1}
 	}
 	s, err := protocol.DecodeStatus(a.Items[0].Result)
-	if err != nil || a.Items[0].Digest != pbft.ResultDigest(a.Items[0].Result) {
+	if err != nil || a.Items[0].Digest != message.ResultDigest(a.Items[0].Result) {
 		return MemberVersion{}
 	}
 	return MemberVersion{Supported: len(s.Fingerprints), Active: s.Active, Build: s.Build,

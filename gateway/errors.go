@@ -13,7 +13,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // refusals are etcd's errors for what the store refuses.
@@ -83,7 +82,7 @@ func asStatus(ctx context.Context, err error) error {
 		return rpctypes.ErrGRPCNoSpace
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return rpctypes.ErrGRPCDeadlineExceeded
-	case e.Outcome == pbft.OutcomeUnknown:
+	case e.Outcome == client.OutcomeUnknown:
 		return rpctypes.ErrGRPCTimeout
 	}
 	return status.Error(codes.Unavailable, e.Error()) // definitely not done

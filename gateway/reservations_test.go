@@ -25,7 +25,6 @@ import (
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // streamsThatAreRead requires open HTTP streams to keep nothing of the events that they have delivered.
@@ -162,7 +161,7 @@ func TestStreamedBodyHoldsOneRequestAtATime(t *testing.T) {
 func TestLackOfMemoryKeepsAnOutcomeUnknown(t *testing.T) {
 	w := httptest.NewRecorder()
 	call := &v1{w: w, told: func(err error) error { return asStatus(t.Context(), err) }}
-	call.fail(&client.Error{Outcome: pbft.OutcomeUnknown, Err: errNoMemory, Cause: "it took effect on some shards"})
+	call.fail(&client.Error{Outcome: client.OutcomeUnknown, Err: errNoMemory, Cause: "it took effect on some shards"})
 	if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), `"outcome":"unknown"`) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}

@@ -11,7 +11,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Keyspace is one of the keyspaces that a Set serves.
@@ -79,8 +80,8 @@ func checkKeyspaces(keyspaces []Keyspace) error {
 	names, urls := map[string]bool{}, map[string]string{}
 	for _, k := range keyspaces {
 		switch {
-		case k.Name == "" || len(k.Name) > pbft.MaxKeyspace || !utf8.ValidString(k.Name) || k.Name == string(pbft.ClusterKeyspace):
-			return fmt.Errorf("gateway: cannot serve keyspace %q; use a name of 1 to %d bytes of UTF-8 other than %q", k.Name, pbft.MaxKeyspace, pbft.ClusterKeyspace)
+		case k.Name == "" || len(k.Name) > message.MaxKeyspace || !utf8.ValidString(k.Name) || k.Name == string(pbft.ClusterKeyspace):
+			return fmt.Errorf("gateway: cannot serve keyspace %q; use a name of 1 to %d bytes of UTF-8 other than %q", k.Name, message.MaxKeyspace, pbft.ClusterKeyspace)
 		case names[k.Name]:
 			return fmt.Errorf("gateway: keyspace %q is named twice; name it once and serve it on several listeners", k.Name)
 		}

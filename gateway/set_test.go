@@ -10,9 +10,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestSetRefusesConfusedKeyspaces(t *testing.T) {

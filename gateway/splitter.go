@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // preface is how every connection of HTTP/2 begins, and none of HTTP/1.

@@ -13,17 +13,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // batchResult has the fields of all kinds of result. That of a missing key is the zero value.
@@ -247,7 +247,7 @@ func TestBatchHasTheRightsOfItsUserInATable(t *testing.T) {
 func TestBatchesSurviveASplit(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
-	params, genesis := pbft.Defaults(), testcluster.Genesis(4)
+	params, genesis := message.Defaults(), testcluster.Genesis(4)
 	params.Quiet = 10
 	genesis.Params = client.NewGenesisParams(params)
 	genesis.Settings = map[string]string{"rebalance": "on", directory.ShardBytesName: "256KiB"}

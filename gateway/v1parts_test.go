@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // checkTransactionsAcross takes the URLs of keyspaces a, b and c, of which the last two are
@@ -81,23 +80,23 @@ func checkTransactionsAcross(t *testing.T, direct *client.Client, a, b, c string
 
 func TestStatusesOfTransactions(t *testing.T) {
 	for _, x := range []struct {
-		outcome pbft.Outcome
+		outcome client.Outcome
 		err     error
 		status  int
 	}{
-		{pbft.OutcomeNotDone, client.ErrConflict, 409},
-		{pbft.OutcomeNotDone, kv.CodeTooManyOps, 400},
-		{pbft.OutcomeNotDone, errors.Join(client.ErrCrossRoute, errors.ErrUnsupported), 400},
-		{pbft.OutcomeNotDone, kv.CodeAnswerTooLarge, 413},
-		{pbft.OutcomeNotDone, kv.CodeDeadline, 503},
-		{pbft.OutcomeNotDone, kv.CodeLeasedKey, 400},
-		{pbft.OutcomeUnknown, client.ErrIncomplete, 503},
-		{pbft.OutcomeUnknown, nil, 503},
+		{client.OutcomeNotDone, client.ErrConflict, 409},
+		{client.OutcomeNotDone, kv.CodeTooManyOps, 400},
+		{client.OutcomeNotDone, errors.Join(client.ErrCrossRoute, errors.ErrUnsupported), 400},
+		{client.OutcomeNotDone, kv.CodeAnswerTooLarge, 413},
+		{client.OutcomeNotDone, kv.CodeDeadline, 503},
+		{client.OutcomeNotDone, kv.CodeLeasedKey, 400},
+		{client.OutcomeUnknown, client.ErrIncomplete, 503},
+		{client.OutcomeUnknown, nil, 503},
 	} {
 		w := httptest.NewRecorder()
 		call := &v1{w: w, told: func(err error) error { return asStatus(t.Context(), err) }}
 		call.fail(&client.Error{Outcome: x.outcome, Err: x.err})
-		if unknown := strings.Contains(w.Body.String(), `"outcome":"unknown"`); w.Code != x.status || unknown != (x.outcome == pbft.OutcomeUnknown) {
+		if unknown := strings.Contains(w.Body.String(), `"outcome":"unknown"`); w.Code != x.status || unknown != (x.outcome == client.OutcomeUnknown) {
 			t.Errorf("%v, %v: %d %s", x.outcome, x.err, w.Code, w.Body)
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestPutsThatWaitForAGrantLetVirtualTimePass(t *testing.T) {
@@ -75,7 +74,7 @@ func TestPutsShareALeaseOnlyWhileItOutlastsTheirTTL(t *testing.T) {
 
 func TestPutIsNotRepeatedAfterAnUnknownOutcome(t *testing.T) {
 	for _, code := range []kv.Code{kv.CodeLeaseNotFound, kv.CodeDenied} {
-		unknown := &client.Error{Outcome: pbft.OutcomeUnknown, Err: code}
+		unknown := &client.Error{Outcome: client.OutcomeUnknown, Err: code}
 		if blamesLease(t.Context(), nil, kv.Permission{}, unknown) {
 			t.Errorf("a put is repeated after %v", code)
 		}

@@ -8,9 +8,9 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/txnparts"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // v1Op is an operation of a transaction or a batch, or a condition of a transaction.
@@ -44,7 +44,7 @@ func (o *v1Op) check() error {
 		return errors.New("a key can have one of mod, value, value64 and delete")
 	}
 	for _, name := range []*string{o.Keyspace, o.Table} {
-		if name != nil && (*name == "" || len(*name) > pbft.MaxKeyspace) {
+		if name != nil && (*name == "" || len(*name) > message.MaxKeyspace) {
 			return errors.New("the name of a keyspace or table has 1 to 255 bytes")
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 const (

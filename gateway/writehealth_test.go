@@ -14,15 +14,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // recordedLog may be read while it is written.
@@ -130,7 +130,7 @@ type withoutPrepares struct {
 }
 
 func (o withoutPrepares) ToReplica(id int, f *wire.Frame) {
-	if !o.active.Load() || pbft.Kind(f.Kind) != pbft.KindPrepare {
+	if !o.active.Load() || message.Kind(f.Kind) != message.KindPrepare {
 		o.Outbox.ToReplica(id, f)
 	}
 }
@@ -141,7 +141,7 @@ func TestReadinessFollowsWrites(t *testing.T) {
 	var log recordedLog
 	genesis := testcluster.Genesis(4)
 	genesis.Demo = true
-	cluster := testcluster.Start(t, genesis, node.Options{Behave: func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+	cluster := testcluster.Start(t, genesis, node.Options{Behave: func(_ *message.Config, _ int, _ auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 		return withoutPrepares{next, &stalled}, nil
 	}})
 	operator, impatient := cluster.Options, cluster.Options

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Position names a change: the nth of a revision, from 0 on.

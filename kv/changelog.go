@@ -1,6 +1,6 @@
 package kv
 
-import "github.com/tagma-db/tagma/wire"
+import "github.com/tagma-db/tagma/internal/base/wire"
 
 const opChangeLog = 38
 

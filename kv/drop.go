@@ -1,6 +1,6 @@
 package kv
 
-import "github.com/tagma-db/tagma/wire"
+import "github.com/tagma-db/tagma/internal/base/wire"
 
 // Drop deletes the whole keyspace with its history, leases and users, and returns its disk
 // space. It needs protocol version 3, and the root role if authentication is enabled. It

@@ -3,9 +3,9 @@ package kv
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // A recovery that may have lost writes skips the revisions that they could have had. From

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // A shard compacts itself, because no client knows all shards of a table as they split. It notes

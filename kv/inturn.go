@@ -1,8 +1,8 @@
 package kv
 
 import (
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const opInTurn = 86

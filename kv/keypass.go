@@ -3,8 +3,8 @@ package kv
 import (
 	"bytes"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // The sweep goes in revision order, so it looks for each replaced version in another part of

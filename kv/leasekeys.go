@@ -3,7 +3,7 @@ package kv
 import (
 	"bytes"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // LeaseKeys reads a page of the keys of a lease that has too many for TimeToLive. Its

@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // A split gives every leaf a copy of each lease. A shard therefore records the reach of a lease:

@@ -3,9 +3,9 @@ package kv
 import (
 	"cmp"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // The highest limits that operators can set, from protocol version 2 on.

@@ -2,9 +2,9 @@ package kv
 
 import (
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // From protocol version 8 on, a keyspace records where its history comes from. Every node of a split gets the row, and keeps it.

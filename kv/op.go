@@ -3,7 +3,7 @@ package kv
 import (
 	"bytes"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // Limits of operations and answers. From protocol version 2 on, MaxOp and MaxTxnOps are

@@ -1,9 +1,9 @@
 package kv
 
 import (
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Sizes of the smallest encodings, in bytes: they bound what a count may claim.

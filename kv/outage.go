@@ -3,9 +3,9 @@ package kv
 import (
 	"encoding/binary"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // From protocol 2, leases survive an outage. A group with a quorum calls Expire

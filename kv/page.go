@@ -3,8 +3,8 @@ package kv
 import (
 	"encoding/binary"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/rowdigest"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // lendingRows overwrites each borrowed value at the next call.

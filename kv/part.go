@@ -1,9 +1,9 @@
 package kv
 
 import (
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // The operations of transactions across keyspaces and of snapshots. They need protocol version 3.

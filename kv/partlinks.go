@@ -1,8 +1,8 @@
 package kv
 
 import (
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // PartLinks returns for how many other keyspaces an operation waits if it is a Prepare, and otherwise 0.

@@ -3,8 +3,8 @@ package kv
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const opReadPart = 88

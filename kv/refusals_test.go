@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // guarded.do also requires that a refused operation writes nothing.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // MaxResult bounds an encoded result of protocol version 1, in bytes: the pairs, and for each

@@ -3,8 +3,8 @@ package kv
 import (
 	"cmp"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // From protocol version 8 on, a table can keep its history for longer or shorter than the cluster's

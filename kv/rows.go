@@ -5,9 +5,9 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // The rows of a keyspace (docs/adr/0005-row-layout.md). All integers are

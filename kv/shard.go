@@ -4,9 +4,9 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // From protocol version 3 on, a keyspace can be a shard of a growing table. Its header

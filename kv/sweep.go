@@ -3,9 +3,9 @@ package kv
 import (
 	"encoding/binary"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Sweep reports whether all compacted history has been deleted, which replicas do in the

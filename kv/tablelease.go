@@ -2,7 +2,7 @@ package kv
 
 import (
 	"github.com/tagma-db/tagma/internal/base/shard"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 const opTableLease = 71

@@ -20,12 +20,12 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // dirAccusations holds one file for each accused node.
@@ -35,7 +35,7 @@ const dirAccusations = "accusations"
 // all accusations fit into one frame. An accusation is kept even if its proof is not.
 const (
 	smallProof  = 16 << 10
-	largeProofs = pbft.MaxEvidence
+	largeProofs = message.MaxEvidence
 )
 
 // accusations is what this node keeps against others. The loop lock guards it.
@@ -55,7 +55,7 @@ func openAccusations(fsys storage.FS, dir string, s *directory.Snapshot, log *sl
 	files, err := storage.OpenFiles(fsys, filepath.Join(dir, dirAccusations))
 	if err == nil {
 		f := newFiler(files, log)
-		err = files.Each(2*pbft.MaxEvidence, func(name string, data []byte) {
+		err = files.Each(2*message.MaxEvidence, func(name string, data []byte) {
 			var a control.Accusation
 			if codec.Decode(data, &a) != nil || accusationFile(a.Node) != name || !k.insert(&a) {
 				log.Warn("removed an invalid accusation file", "file", name)
@@ -96,7 +96,7 @@ func (k *accusations) insert(a *control.Accusation) bool {
 }
 
 // add takes an item that a replica has verified against a key of node n, as s has it.
-func (k *accusations) add(s *directory.Copy, n *directory.Node, key auth.PublicKey, e *pbft.Evidence, wallMillis int64) {
+func (k *accusations) add(s *directory.Copy, n *directory.Node, key auth.PublicKey, e *message.Evidence, wallMillis int64) {
 	late := n.Key != key || n.Destroyed()
 	if n.State == directory.Removed || s.Replaced(key) || n.ReplacedSince(key, -1) {
 		return
@@ -145,7 +145,7 @@ func (k *accusations) submit(job filing) {
 func (k *accusations) report(operator bool) *control.Accusations {
 	list := slices.Clone(k.list)
 	for i, a := range list {
-		if !operator && (len(a.Proof) > smallProof || a.Charge == pbft.ChargeBatch) {
+		if !operator && (len(a.Proof) > smallProof || a.Charge == message.ChargeBatch) {
 			list[i].Proof = nil
 		}
 	}

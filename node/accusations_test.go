@@ -8,15 +8,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // withNode returns a directory in which only node 2 has a row of interest.
@@ -191,7 +191,7 @@ func TestAccusationsAreBounded(t *testing.T) {
 			size = 900 << 10
 		}
 		frame := wire.Encode(wire.Header{}, make([]byte, size))
-		k.add(&directory.Copy{Snapshot: s}, &directory.Node{ID: id}, auth.PublicKey{}, &pbft.Evidence{Charge: pbft.ChargeInvalid, Frames: []*wire.Frame{frame}}, 1)
+		k.add(&directory.Copy{Snapshot: s}, &directory.Node{ID: id}, auth.PublicKey{}, &message.Evidence{Charge: message.ChargeInvalid, Frames: []*wire.Frame{frame}}, 1)
 	}
 	all, public := k.report(true), k.report(false)
 	if len(all.List) != control.MaxAccusations || all.List[1].Proof == nil || all.List[2].Proof != nil || all.List[3].Proof == nil {
@@ -216,7 +216,7 @@ func TestAccusationsAreBounded(t *testing.T) {
 func TestForeignEntryHidesNoAccusation(t *testing.T) {
 	dir, s, log := t.TempDir(), withNode(1, keyedRow(1, 0, 0)), slog.New(slog.DiscardHandler)
 	k := openAccusations(storage.Disk(), dir, s, log)
-	k.add(&directory.Copy{Snapshot: s}, s.Node(2), s.Node(2).Key, &pbft.Evidence{Charge: pbft.ChargeBatch, Frames: []*wire.Frame{wire.Encode(wire.Header{}, nil)}}, 1)
+	k.add(&directory.Copy{Snapshot: s}, s.Node(2), s.Node(2).Key, &message.Evidence{Charge: message.ChargeBatch, Frames: []*wire.Frame{wire.Encode(wire.Header{}, nil)}}, 1)
 	k.close()
 	if err := os.Mkdir(filepath.Join(dir, dirAccusations, ".snapshot"), 0o700); err != nil {
 		t.Fatal(err)

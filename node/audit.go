@@ -3,11 +3,11 @@ package node
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/server/auditlog"
 	"github.com/tagma-db/tagma/internal/state/trail"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // minAuditQueue holds several of the largest batches, in bytes.

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // inRow changes some put's row in the backup in a folder.
@@ -47,7 +47,7 @@ func TestBackup(t *testing.T) {
 	if _, err := Backup(c.dirs[2], to); err == nil || !strings.Contains(err.Error(), "stop this node") {
 		t.Fatalf("a backup of a node that runs: %v", err)
 	}
-	c.until(2, "past a checkpoint", func(r pbft.Report, _ host.TransferStats) bool { return r.Stable >= 256 })
+	c.until(2, "past a checkpoint", func(r message.Report, _ host.TransferStats) bool { return r.Stable >= 256 })
 	c.stop(2)
 	if _, err := Backup(c.dirs[2], to); err != nil {
 		t.Fatal(err)

@@ -12,13 +12,13 @@ import (
 // A busy machine can suspend a round between its start and its frames.
 func TestLeaseGrantedInAStalledRoundKeepsItsTTL(t *testing.T) {
 	t.Parallel()
-	checkGrantDuringStall(t, func(n *Node, _ *session, stall func()) { n.inRound(stall) })
+	checkGrantDuringStall(t, func(n *Node, _ *testSession, stall func()) { n.inRound(stall) })
 }
 
 // It can also suspend the round between two frames, so the clock must be read after the last.
 func TestLeaseGrantedBetweenTheFramesOfAStalledRoundKeepsItsTTL(t *testing.T) {
 	t.Parallel()
-	checkGrantDuringStall(t, func(n *Node, s *session, stall func()) {
+	checkGrantDuringStall(t, func(n *Node, s *testSession, stall func()) {
 		n.turn.Lock()
 		n.monitor.junked = stallingCounter{n.monitor.junked, stall}
 		n.turn.Unlock()
@@ -34,7 +34,7 @@ type stallingCounter struct {
 func (c stallingCounter) Inc() { c.stall() }
 
 // checkGrantDuringStall has arrange make a round call stall, which returns when the next frame arrives.
-func checkGrantDuringStall(t *testing.T, arrange func(n *Node, s *session, stall func())) {
+func checkGrantDuringStall(t *testing.T, arrange func(n *Node, s *testSession, stall func())) {
 	c := newCluster(t, 1)
 	c.start(0)
 	n, s := c.nodes[0], c.open()

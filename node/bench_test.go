@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // run has callers do operations until op says that there are no more.
@@ -132,7 +132,7 @@ func BenchmarkTransfer(b *testing.B) {
 				}
 			}
 			c.start(3)
-			c.until(3, "voting", func(r pbft.Report, s host.TransferStats) bool {
+			c.until(3, "voting", func(r message.Report, s host.TransferStats) bool {
 				at, _ := c.standing(0)
 				return s.Installed > 0 && r.State == "" && r.Executed+32 >= at.Executed // else it only has an older state
 			})
@@ -158,7 +158,7 @@ func BenchmarkTransfer(b *testing.B) {
 // written costs it later.
 func BenchmarkCheckpoints(b *testing.B) {
 	rare := func(g *client.Genesis) {
-		p := pbft.Defaults()
+		p := message.Defaults()
 		p.Interval, p.Log = 8*p.Interval, 8*p.Log
 		g.Params = client.NewGenesisParams(p)
 	}

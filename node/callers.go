@@ -4,14 +4,14 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/admission"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 const (
 	ownRoutes      = 40               // pending routes that a connection always keeps; they are part of transport.LinkBytes
-	sharedRoutes   = 8192             // further ones of all connections: four full windows (pbft.SharedWindow)
+	sharedRoutes   = 8192             // further ones of all connections: four full windows (session.SharedWindow)
 	answeredRoutes = sharedRoutes / 2 // stay after their answer, for a second one or the session's next request
 	callerSweep    = 10 * time.Second
 	// maxBroadcast is the most connections of a key that all get a frame whose own connection is unknown.
@@ -33,7 +33,7 @@ type callers struct {
 
 type asker struct {
 	client transport.Key // a session's name is no secret, so it must be the client's own
-	thread pbft.Thread
+	thread message.Thread
 }
 
 // caller is what is known of one connection.
@@ -84,10 +84,10 @@ func (q *routeQueue) remove(r *replyRoute) {
 
 // questionOf returns whose frame it is, and a bit that tells the requests in flight of a session apart.
 func questionOf(client transport.Key, f *wire.Frame) (who asker, question uint64) {
-	if thread, number, ok := pbft.RequestOf(f); ok {
+	if thread, number, ok := message.RequestOf(f); ok {
 		return asker{client, thread}, 1 << (number % 64)
 	}
-	return asker{client, pbft.ThreadOf(f)}, 1
+	return asker{client, message.ThreadOf(f)}, 1
 }
 
 func (c *callers) of(l *transport.Link) *caller {

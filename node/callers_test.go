@@ -5,18 +5,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 func TestFloodDoesNotHideAnotherConnectionsSession(t *testing.T) {
 	p, key, connections := connectionsOfOneKey(t, 2)
 	watch := func(nonce uint64) *wire.Frame {
-		return (&pbft.Watch{Nonce: nonce, Keyspace: []byte("k")}).Frame(&pbft.Config{})
+		return (&message.Watch{Nonce: nonce, Keyspace: []byte("k")}).Frame(&message.Config{})
 	}
-	quiet, who := connections[0].accepted, asker{key, pbft.ThreadOf(watch(1))}
+	quiet, who := connections[0].accepted, asker{key, message.ThreadOf(watch(1))}
 	p.asked(quiet, watch(1))
 	for nonce := range uint64(2 * sharedRoutes) {
 		p.asked(connections[1].accepted, watch(2+nonce))
@@ -71,13 +71,13 @@ func TestFrameWithoutARouteIsNotSentToAFleet(t *testing.T) {
 	p, key, connections := connectionsOfOneKey(t, 1)
 	c := connections[0]
 	received := func(news uint64) (count int) {
-		p.toClient(key, (&pbft.News{Nonce: news}).Frame(&pbft.Config{}, 0))
+		p.toClient(key, (&message.News{Nonce: news}).Frame(&message.Config{}, 0))
 		p.sends.Flush()
-		c.accepted.Send((&pbft.Probe{}).Frame(&pbft.Config{}).Raw()) // it arrives after them
+		c.accepted.Send((&message.Probe{}).Frame(&message.Config{}).Raw()) // it arrives after them
 		for {
 			<-c.inbox.Ready()
 			for _, r := range c.inbox.Drain(nil, 1000) {
-				if f, err := wire.Decode(r.Frame); err != nil || pbft.Kind(f.Kind) != pbft.KindNews {
+				if f, err := wire.Decode(r.Frame); err != nil || message.Kind(f.Kind) != message.KindNews {
 					return count
 				}
 				count++
@@ -102,13 +102,13 @@ func TestFrameWithoutARouteIsNotSentToAFleet(t *testing.T) {
 func TestProofOfAnEpochGoesOnlyToTheConnectionThatIsServed(t *testing.T) {
 	p, key, connections := connectionsOfOneKey(t, 2)
 	p.asking = connections[1].accepted
-	p.toClient(key, (&pbft.Epochs{}).Frame(&pbft.Config{}))
+	p.toClient(key, (&message.Epochs{}).Frame(&message.Config{}))
 	p.sends.Flush()
-	for i, want := range []pbft.Kind{pbft.KindProbe, pbft.KindEpochs} {
+	for i, want := range []message.Kind{message.KindProbe, message.KindEpochs} {
 		c := connections[i]
-		c.accepted.Send((&pbft.Probe{}).Frame(&pbft.Config{}).Raw()) // it arrives after the proof
+		c.accepted.Send((&message.Probe{}).Frame(&message.Config{}).Raw()) // it arrives after the proof
 		<-c.inbox.Ready()
-		if f, err := wire.Decode(c.inbox.Drain(nil, 1)[0].Frame); err != nil || pbft.Kind(f.Kind) != want {
+		if f, err := wire.Decode(c.inbox.Drain(nil, 1)[0].Frame); err != nil || message.Kind(f.Kind) != want {
 			t.Errorf("connection %d first gets %v, want kind %v: %v", i, f, want, err)
 		}
 	}
@@ -119,7 +119,7 @@ func TestSubscriberIsToldOfDroppedUpdates(t *testing.T) {
 	var s subscriberLinks
 	who, now := asker{client: key}, time.Now()
 	binary.BigEndian.PutUint64(who.thread[:], 7)
-	s.dropped(who, connections[0].accepted, (&subscription.Update{Nonce: 7}).Frame(subscription.Header(&pbft.Config{}, 0)), now)
+	s.dropped(who, connections[0].accepted, (&subscription.Update{Nonce: 7}).Frame(subscription.Header(&message.Config{}, 0)), now)
 	offers := 0
 	for second := range time.Duration(5) {
 		s.tellLosses(func(*transport.Link, []byte) bool { offers++; return offers == 2 }, now.Add(second*lostRetry))
@@ -133,10 +133,10 @@ func TestSubscriberIsToldOfDroppedUpdates(t *testing.T) {
 func TestLongReadKeepsItsRouteOnABusyNode(t *testing.T) {
 	p, key, connections := connectionsOfOneKey(t, 2)
 	read := func(nonce uint64) *wire.Frame {
-		return (&pbft.Read{Nonce: nonce, Keyspace: []byte("k"), Ops: [][]byte{{1}}}).Frame(&pbft.Config{})
+		return (&message.Read{Nonce: nonce, Keyspace: []byte("k"), Ops: [][]byte{{1}}}).Frame(&message.Config{})
 	}
-	answer := func(nonce uint64) { p.toClient(key, (&pbft.ReadAnswer{Nonce: nonce}).Frame(&pbft.Config{}, 0)) }
-	patient, who := connections[0].accepted, asker{key, pbft.ThreadOf(read(1))}
+	answer := func(nonce uint64) { p.toClient(key, (&message.ReadAnswer{Nonce: nonce}).Frame(&message.Config{}, 0)) }
+	patient, who := connections[0].accepted, asker{key, message.ThreadOf(read(1))}
 	p.asked(patient, read(1))
 	for nonce := range uint64(2 * sharedRoutes) {
 		p.asked(patient, read(2+nonce))
@@ -155,8 +155,8 @@ func TestLongReadKeepsItsRouteOnABusyNode(t *testing.T) {
 
 func TestUpdateThatFindsTheQueueFullIsNotForgotten(t *testing.T) {
 	p, key, connections := connectionsOfOneKey(t, 1)
-	update := (&subscription.Update{Nonce: 7}).Frame(subscription.Header(&pbft.Config{}, 0))
-	l, who := connections[0].accepted, asker{key, pbft.ThreadOf(update)}
+	update := (&subscription.Update{Nonce: 7}).Frame(subscription.Header(&message.Config{}, 0))
+	l, who := connections[0].accepted, asker{key, message.ThreadOf(update)}
 	p.callers.note(who, l, 1)
 	long := wire.Encode(update.Header, append(update.Body, make([]byte, 15<<10)...))
 	for sent := 0; sent < 1<<30 && len(p.subscribers.lost) == 0; sent += len(long.Raw()) { // the client reads nothing

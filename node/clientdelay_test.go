@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/admission"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // The key has most of the node's links, so its wait is the delay.
@@ -15,7 +15,7 @@ func TestRequestCountsForTheKeyOfItsConnection(t *testing.T) {
 	const links = 16
 	p, _, connections := connectionsOfOneKey(t, links)
 	for _, c := range connections {
-		p.asked(c.accepted, &wire.Frame{Header: wire.Header{Kind: uint8(pbft.KindRequest)}})
+		p.asked(c.accepted, &wire.Frame{Header: wire.Header{Kind: uint8(message.KindRequest)}})
 	}
 	p.delay.measure(time.Now().Add(time.Second), true, false, p.connections)
 	if delay := p.delay.current(); delay < time.Second {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 const (
@@ -22,9 +22,9 @@ const (
 
 // readClocks reads the monotonic clock and the wall clock at the same moment, so that a pause
 // of the process does not look like a jump of one against the other.
-func (n *Node) readClocks() (now pbft.Ticks, wallMillis int64) {
+func (n *Node) readClocks() (now message.Ticks, wallMillis int64) {
 	t := time.Now()
-	now = 1 + pbft.Ticks(t.Sub(n.began)/tick) // to many timers, tick 0 means that they do not run
+	now = 1 + message.Ticks(t.Sub(n.began)/tick) // to many timers, tick 0 means that they do not run
 	if n.o.ClockError != nil {
 		t = t.Add(n.o.ClockError())
 	}

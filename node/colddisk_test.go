@@ -10,8 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // coldDisk takes a millisecond for each read of a store's files that misses its page cache of 4 to 8 MiB.

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // withConvictions returns a directory that has one more conviction for each offence.
@@ -33,7 +33,7 @@ func foundedDirectory(t *testing.T) *directory.Snapshot {
 
 func TestEachLiarIsLoggedOnce(t *testing.T) {
 	lie := func(node int, group uint64) directory.Offence {
-		return directory.Offence{Node: node, Charge: pbft.ChargeInvalid, Group: group}
+		return directory.Offence{Node: node, Charge: message.ChargeInvalid, Group: group}
 	}
 	var many []directory.Offence
 	for node := range maxLoggedLiars + 2 {
@@ -64,7 +64,7 @@ func TestEachLiarIsLoggedOnce(t *testing.T) {
 func TestConvictionThatHasEndedIsNotLogged(t *testing.T) {
 	s := foundedDirectory(t)
 	d := directory.Edit(s.Store(), 1)
-	d.AddConviction(&directory.Conviction{Offence: directory.Offence{Node: 1, Charge: pbft.ChargeInvalid}, Ending: directory.EndedByPardon})
+	d.AddConviction(&directory.Conviction{Offence: directory.Offence{Node: 1, Charge: message.ChargeInvalid}, Ending: directory.EndedByPardon})
 	_, rows := d.Commit()
 	var l convictionLog
 	var out strings.Builder
@@ -75,12 +75,12 @@ func TestConvictionThatHasEndedIsNotLogged(t *testing.T) {
 
 func TestRemovedEvidenceWarnsUnlessAConvictionKeepsAProof(t *testing.T) {
 	c, innocent := newCourt(), foundedDirectory(t)
-	convicted := withConvictions(innocent, directory.Offence{Node: 2, Key: c.cfg.Members[2], Charge: pbft.ChargeEquivocation})
+	convicted := withConvictions(innocent, directory.Offence{Node: 2, Key: c.cfg.Members[2], Charge: message.ChargeEquivocation})
 	next := *c.cfg
 	next.Epoch, next.Before, next.Members = 1, c.cfg, slices.Clone(c.cfg.Members)
 	next.Members[2] = auth.PublicKey{1}
 	for _, x := range []struct {
-		e    *pbft.Evidence
+		e    *message.Evidence
 		s    *directory.Snapshot
 		want string
 	}{
@@ -92,7 +92,7 @@ func TestRemovedEvidenceWarnsUnlessAConvictionKeepsAProof(t *testing.T) {
 		f.record(x.e, nil)
 		f.close()
 		var out strings.Builder
-		f, known, err := openFiler(c.fsys, "node-0", pbft.NewOpener(&next, auth.Ed25519{}), &next, x.s, slog.New(slog.NewTextHandler(&out, nil)))
+		f, known, err := openFiler(c.fsys, "node-0", message.NewOpener(&next, auth.Ed25519{}), &next, x.s, slog.New(slog.NewTextHandler(&out, nil)))
 		if err != nil {
 			t.Fatal(err)
 		}

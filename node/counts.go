@@ -1,7 +1,7 @@
 package node
 
 import (
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 )

@@ -19,7 +19,7 @@ import (
 // Difference is the first row in which two nodes' states of a group differ. The fields are:
 //
 //	Group    uint64
-//	Slot     pbft.Seq   // after which the states were compared
+//	Slot     message.Seq   // after which the states were compared
 //	Keyspace string     // empty if the state lacks its name
 //	Hash     [32]byte   // SHA-256 of that name
 //	Key      []byte     // as the machine knows it; nil if only a row of the clients' sessions differs

@@ -4,16 +4,16 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // usualSeats is how many groups share a node's memory budget once there are several.
@@ -29,7 +29,7 @@ func (n driver) Reply(to auth.PublicKey, f *wire.Frame) {
 	n.peers.toClient(transport.Key(to), f)
 }
 
-func (n driver) Open(first *pbft.Config) (multihost.Resources, error) {
+func (n driver) Open(first *message.Config) (multihost.Resources, error) {
 	dir := n.folder.Directory
 	r := &replica{node: n.Node, first: first, log: n.o.Log, shares: 1}
 	if self := dir.Node(n.folder.ID); self != nil && len(dir.Groups) > 1 {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // ErrDuplicate is wrapped by the error of Start, Join and Run for a copy of the

@@ -20,7 +20,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 func noError(t testing.TB, err error) {

@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // dirEvidence holds one file an item, named by its id.
@@ -44,16 +44,16 @@ func newFiler(files *storage.Files, log *slog.Logger) *filer {
 
 // openFiler opens the folder and returns what is in it and holds, at most what a
 // Book takes. It removes the rest.
-func openFiler(fsys storage.FS, dir string, opener *pbft.Opener, cfg *pbft.Config, s *directory.Snapshot, log *slog.Logger) (*filer, []*pbft.Evidence, error) {
+func openFiler(fsys storage.FS, dir string, opener *message.Opener, cfg *message.Config, s *directory.Snapshot, log *slog.Logger) (*filer, []*message.Evidence, error) {
 	files, err := storage.OpenFiles(fsys, filepath.Join(dir, dirEvidence))
 	if err != nil {
 		return nil, nil, err
 	}
 	f := newFiler(files, log)
-	var known []*pbft.Evidence
-	book := pbft.NewBook(cfg)
-	err = files.Each(pbft.MaxEvidence+1, func(name string, data []byte) {
-		e, err := pbft.DecodeEvidence(data)
+	var known []*message.Evidence
+	book := message.NewBook(cfg)
+	err = files.Each(message.MaxEvidence+1, func(name string, data []byte) {
+		e, err := message.DecodeEvidence(data)
 		if err == nil && e.Charge.Signed() {
 			err = opener.Verify(e)
 		} else if err == nil && !stays(cfg, e) {
@@ -77,7 +77,7 @@ func openFiler(fsys storage.FS, dir string, opener *pbft.Opener, cfg *pbft.Confi
 }
 
 // logRemoval says why a file is of no use to the group. It warns unless a conviction has made the file needless.
-func logRemoval(log *slog.Logger, name string, data []byte, cause error, cfg *pbft.Config, s *directory.Snapshot) {
+func logRemoval(log *slog.Logger, name string, data []byte, cause error, cfg *message.Config, s *directory.Snapshot) {
 	key, sound := formerAccused(name, data, cfg)
 	switch {
 	case !sound:
@@ -90,8 +90,8 @@ func logRemoval(log *slog.Logger, name string, data []byte, cause error, cfg *pb
 }
 
 // formerAccused returns the key that a file accuses, if the file's only fault is that this key has lost its seat.
-func formerAccused(name string, data []byte, cfg *pbft.Config) (key auth.PublicKey, sound bool) {
-	e, err := pbft.DecodeEvidence(data)
+func formerAccused(name string, data []byte, cfg *message.Config) (key auth.PublicKey, sound bool) {
+	e, err := message.DecodeEvidence(data)
 	if err != nil || fileName(e.ID()) != name || stays(cfg, e) {
 		return key, false
 	}
@@ -99,18 +99,18 @@ func formerAccused(name string, data []byte, cfg *pbft.Config) (key auth.PublicK
 	if old == nil || e.Culprit < 0 || e.Culprit >= len(old.Members) {
 		return key, false
 	}
-	return old.Members[e.Culprit], !e.Charge.Signed() || pbft.NewOpener(old, auth.Ed25519{}).Verify(e) == nil
+	return old.Members[e.Culprit], !e.Charge.Signed() || message.NewOpener(old, auth.Ed25519{}).Verify(e) == nil
 }
 
 // stays reports whether whom an item accuses is the member that it was when this node saw it.
-func stays(cfg *pbft.Config, e *pbft.Evidence) bool {
+func stays(cfg *message.Config, e *message.Evidence) bool {
 	return len(e.Frames) == 0 || cfg.Stays(cfg.At(e.Frames[0].Epoch), e.Culprit)
 }
 
 func fileName(id wire.Digest) string { return hex.EncodeToString(id[:]) }
 
 // record takes an item that was filed, and does not block.
-func (f *filer) record(e *pbft.Evidence, dropped []wire.Digest) {
+func (f *filer) record(e *message.Evidence, dropped []wire.Digest) {
 	job := filing{name: fileName(e.ID()), data: e.Encode()}
 	for _, d := range dropped {
 		job.remove = append(job.remove, fileName(d))
@@ -159,7 +159,7 @@ func (f *filer) close() {
 
 // record keeps an item of the replica's evidence pool, and makes an accusation of a signed one.
 // Protocol 1 has no directory that could end an accusation.
-func (r *replica) record(e *pbft.Evidence, dropped []wire.Digest) {
+func (r *replica) record(e *message.Evidence, dropped []wire.Digest) {
 	if r.filer != nil {
 		r.filer.record(e, dropped)
 	}

@@ -10,13 +10,13 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/sim"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // TestEvidenceSurvivesRestart: what a liar signed is known after a restart of
@@ -25,7 +25,7 @@ func TestEvidenceSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 3)
-	n, err := Start(Options{Dir: c.dirs[2], Behave: func(cfg *pbft.Config, self int, signer auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {
+	n, err := Start(Options{Dir: c.dirs[2], Behave: func(cfg *message.Config, self int, signer auth.Signer, next host.Outbox, after func(message.Ticks, func())) (host.Outbox, error) {
 		return sim.Behaviour("equivocate", cfg, self, signer, next, after)
 	}})
 	if err != nil {
@@ -70,13 +70,13 @@ func TestEvidenceSurvivesRestart(t *testing.T) {
 
 // court is a group whose keys are known, and a file system that crashes.
 type court struct {
-	cfg     *pbft.Config
+	cfg     *message.Config
 	signers []auth.Signer
 	fsys    *storage.CrashFS
 }
 
 func newCourt() *court {
-	c := &court{cfg: &pbft.Config{Params: pbft.Defaults()}, fsys: storage.NewCrashFS(rand.New(rand.NewPCG(1, 2)).IntN)}
+	c := &court{cfg: &message.Config{Params: message.Defaults()}, fsys: storage.NewCrashFS(rand.New(rand.NewPCG(1, 2)).IntN)}
 	for id := range 4 {
 		s := auth.NewSigner(ed25519.NewKeyFromSeed(bytes.Repeat([]byte{byte(id + 1)}, 32)))
 		c.signers = append(c.signers, s)
@@ -86,26 +86,26 @@ func newCourt() *court {
 }
 
 // twice is evidence of two prepares of one replica for a slot.
-func (c *court) twice(culprit, signer int, seq uint64) *pbft.Evidence {
+func (c *court) twice(culprit, signer int, seq uint64) *message.Evidence {
 	var frames []*wire.Frame
 	for digest := range 2 {
 		w := wire.Writer{}
 		w.U64(0)
 		w.U64(seq)
 		w.Raw(append([]byte{byte(digest)}, make([]byte, 31)...))
-		h := wire.Header{Kind: uint8(pbft.KindPrepare), Cluster: c.cfg.Cluster, Author: uint16(culprit)}
+		h := wire.Header{Kind: uint8(message.KindPrepare), Cluster: c.cfg.Cluster, Author: uint16(culprit)}
 		frames = append(frames, wire.EncodeSigned(h, w.B, c.signers[signer].Sign))
 	}
 	slices.SortFunc(frames, func(a, b *wire.Frame) int {
 		x, y := a.Digest(), b.Digest()
 		return bytes.Compare(x[:], y[:])
 	})
-	return &pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: culprit, Frames: frames}
+	return &message.Evidence{Charge: message.ChargeEquivocation, Culprit: culprit, Frames: frames}
 }
 
-func (c *court) open(t *testing.T) (*filer, []*pbft.Evidence) {
+func (c *court) open(t *testing.T) (*filer, []*message.Evidence) {
 	t.Helper()
-	f, known, err := openFiler(c.fsys, "node-0", pbft.NewOpener(c.cfg, auth.Ed25519{}), c.cfg, &directory.Snapshot{}, slog.New(slog.DiscardHandler))
+	f, known, err := openFiler(c.fsys, "node-0", message.NewOpener(c.cfg, auth.Ed25519{}), c.cfg, &directory.Snapshot{}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestOnlyWhatHoldsIsRead(t *testing.T) {
 	}
 	good := c.twice(2, 2, 5)
 	f.record(good, nil)
-	f.record(pbft.Junk(3, good.Frames[0]), nil)
+	f.record(message.Junk(3, good.Frames[0]), nil)
 	f.close()
 	c.fsys = c.fsys.Crash()
 	files, err := storage.OpenFiles(c.fsys, filepath.Join("node-0", dirEvidence))
@@ -135,7 +135,7 @@ func TestOnlyWhatHoldsIsRead(t *testing.T) {
 		fileName(wire.Digest{1}):     good.Encode(),
 		fileName(wire.Digest{2}):     good.Encode()[:100],
 		fileName(forged.ID()):        forged.Encode(),
-		fileName(wire.Digest{3}):     make([]byte, pbft.MaxEvidence+1),
+		fileName(wire.Digest{3}):     make([]byte, message.MaxEvidence+1),
 		fileName(wire.Digest{4}):     nil,
 		fileName(good.ID()) + ".tmp": []byte("half"),
 	}
@@ -173,7 +173,7 @@ func TestOnlyWhatHoldsIsRead(t *testing.T) {
 	c.cfg = &next
 	f, known = c.open(t)
 	f.close()
-	if slices.ContainsFunc(known, func(e *pbft.Evidence) bool { return e.Culprit > 1 }) || len(known) != count[1] {
+	if slices.ContainsFunc(known, func(e *message.Evidence) bool { return e.Culprit > 1 }) || len(known) != count[1] {
 		t.Errorf("%d items, some of which accuse whom they are not about", len(known))
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // This example creates a cluster of four nodes, runs them in one process and writes a
@@ -21,7 +21,7 @@ func Example() {
 	defer cleanup()
 
 	genesis := &client.Genesis{
-		Format: client.GenesisFormat, Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(pbft.Defaults()),
+		Format: client.GenesisFormat, Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(message.Defaults()),
 		Name: "shop", Created: time.Now().UTC().Format(time.RFC3339), Renewal: true,
 		Clients: make([]string, 1), Operators: make([]string, 1), // CreateCluster generates the keys
 	}

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // flood sends valid requests of a client of its own, each to one replica and in
@@ -49,10 +49,10 @@ func (c *cluster) flood(count int, stop <-chan struct{}) {
 			inbox.Drain(nil, 1000)
 		default:
 		}
-		var id pbft.SessionID
+		var id message.SessionID
 		binary.BigEndian.PutUint64(id[:], uint64(time.Now().UnixMilli()))
 		binary.BigEndian.PutUint64(id[8:], uint64(i))
-		q := pbft.NewRequest(cfg, signer, pbft.Request{Keyspace: []byte("default"), Session: id, Number: 1}, [][]byte{op})
+		q := message.NewRequest(cfg, signer, message.Request{Keyspace: []byte("default"), Session: id, Number: 1}, [][]byte{op})
 		links[i%len(links)].Send(q.Frame().Raw())
 	}
 }
@@ -112,7 +112,7 @@ func TestAnswersGoToWhoAsked(t *testing.T) {
 		one.put(fmt.Sprint("k", i), "v")
 	}
 	for _, r := range other.inbox.Drain(nil, 1000) {
-		if f, err := wire.Decode(r.Frame); err != nil || pbft.ThreadOf(f) != pbft.Thread(other.id) {
+		if f, err := wire.Decode(r.Frame); err != nil || message.ThreadOf(f) != message.Thread(other.id) {
 			t.Fatalf("an answer to another connection: %v", err)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // TestFolderRefusals: what FORMAT says is checked before it is used, and every
@@ -141,7 +141,7 @@ func TestAdviceForARetiredKey(t *testing.T) {
 		noError(t, err)
 		f.ID = -1 // as in a directory from `tagma keygen node`
 		if x.convicted {
-			f.Directory.Snapshot = directorytest.Convicted(f.Directory.Snapshot, 1, pbft.ChargeEquivocation, 0)
+			f.Directory.Snapshot = directorytest.Convicted(f.Directory.Snapshot, 1, message.ChargeEquivocation, 0)
 		}
 		n := f.Directory.Node(1)
 		if n.State = x.state; x.destroyed {

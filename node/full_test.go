@@ -10,9 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // smallDisk is the real one, said to have 1000 MiB, and free of them.
@@ -64,7 +63,7 @@ func TestFullDisk(t *testing.T) {
 		for range 20_000 {
 			err := do(put)
 			var e *client.Error
-			if err != nil && (!errors.As(err, &e) || e.Outcome != pbft.OutcomeNotDone || !strings.Contains(e.Cause, "no space")) {
+			if err != nil && (!errors.As(err, &e) || e.Outcome != client.OutcomeNotDone || !strings.Contains(e.Cause, "no space")) {
 				t.Fatalf("a full disk: %v", err)
 			}
 			if refused == (err != nil) {

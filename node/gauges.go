@@ -10,7 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // nodeSnapshot is what one scrape copies from the loop.
@@ -32,7 +32,7 @@ type nodeSnapshot struct {
 // replicaSnapshot is the state of this node's replica in one group.
 type replicaSnapshot struct {
 	group                   uint64
-	report                  *pbft.Report
+	report                  *message.Report
 	epoch, lag, rows, saved uint64
 	protocol, machine       int
 	size, quorum, reachable int
@@ -84,7 +84,7 @@ func (r *replica) snapshot(wallMillis, correctionMillis int64) replicaSnapshot {
 	s.oldestLockMillis = h.Plane().OldestLock(wallMillis + correctionMillis)
 	s.correctionMillis, s.statesDiffer = correctionMillis, h.Plane().Divergence().NoQuorum
 	for seat, x := range r.members {
-		s.accused[x.id] = slices.ContainsFunc(s.report.Held, func(e pbft.EvidenceRef) bool { return e.Culprit == seat })
+		s.accused[x.id] = slices.ContainsFunc(s.report.Held, func(e message.EvidenceRef) bool { return e.Culprit == seat })
 		if !x.down() {
 			s.reachable++
 		}

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/storage"
 )
 
 func TestMachineIsNotJudgedByAnUnfinishedCopy(t *testing.T) {

@@ -13,16 +13,17 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // Join makes a folder ready to start that cannot start as it is, and waits for
@@ -139,7 +140,7 @@ func (f *folder) learn() {
 
 // extend adds the epochs after those that the folder knows, up to one, given the first, and
 // reports whether there are any. A client verifies each.
-func (f *folder) extend(first *pbft.Config, rows host.Store, last uint64) bool {
+func (f *folder) extend(first *message.Config, rows host.Store, last uint64) bool {
 	next := *first
 	next.Epoch += uint64(len(f.Epochs))
 	later := host.ReadClosings(&next, rows)
@@ -228,8 +229,8 @@ func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) e
 		return err
 	}
 	defer c.Close()
-	var chain []*pbft.Closing
-	in := func(x *pbft.Closing) bool {
+	var chain []*message.Closing
+	in := func(x *message.Closing) bool {
 		conf, err := placement.Decode(x.Next)
 		return err == nil && slices.Contains(conf.Keys(), auth.NewSigner(key).Public())
 	}
@@ -248,7 +249,7 @@ func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) e
 // chain is what the host of a newcomer needs to know of the epochs before its first. One
 // with a fresh log goes on to the newest at once: the others may have new keys since. Later
 // it has those in its log, as a member since the genesis has all.
-func (f *folder) chain(fresh bool) []*pbft.Closing {
+func (f *folder) chain(fresh bool) []*message.Closing {
 	key := auth.NewSigner(f.Key).Public()
 	if first, err := f.Genesis.First(); err == nil && slices.Contains(first.Keys(), key) {
 		return nil

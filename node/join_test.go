@@ -12,17 +12,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
 )
 
 func newKey(t *testing.T) ed25519.PrivateKey {
@@ -82,7 +83,7 @@ func (c *cluster) settled(id int, as ...int) {
 	c.t.Helper()
 	for _, other := range as {
 		at, _ := c.standing(other)
-		c.until(id, "up to date", func(r pbft.Report, _ host.TransferStats) bool { return r.Executed >= at.Executed && r.State == "" })
+		c.until(id, "up to date", func(r message.Report, _ host.TransferStats) bool { return r.Executed >= at.Executed && r.State == "" })
 	}
 }
 
@@ -342,11 +343,11 @@ func knowsUpTo(t *testing.T, dir string, last uint64) {
 func TestNewcomerKnowsTheNewest(t *testing.T) {
 	testenv.FullTier(t)
 	old, own, other := newKey(t), newKey(t), newKey(t)
-	epoch := func(n uint64, key ed25519.PrivateKey) *pbft.Closing {
+	epoch := func(n uint64, key ed25519.PrivateKey) *message.Closing {
 		c := placement.Configuration{Epoch: n, Nodes: []placement.Node{{Key: auth.NewSigner(own).Public()}, {Key: auth.NewSigner(key).Public()}}}
-		return &pbft.Closing{Next: c.Encode()}
+		return &message.Closing{Next: c.Encode()}
 	}
-	f := folder{&datadir.Dir{Key: own, Epochs: []*pbft.Closing{epoch(1, old), epoch(2, other)},
+	f := folder{&datadir.Dir{Key: own, Epochs: []*message.Closing{epoch(1, old), epoch(2, other)},
 		Genesis: &client.Genesis{Nodes: []client.GenesisNode{{Key: auth.NewSigner(old).Public().String()}}}}}
 	if fresh, later := len(f.chain(true)), len(f.chain(false)); fresh != 2 || later != 1 {
 		t.Fatalf("%d epochs with a fresh log, %d with another", fresh, later)

@@ -7,14 +7,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // One replica speaks of a far epoch all the time. A client that only writes asks the
@@ -39,7 +40,7 @@ func TestLiarOfAFarEpoch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	far := wire.Encode(wire.Header{Kind: uint8(pbft.KindReply), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: 1 << 40, Author: 3}, nil).Raw()
+	far := wire.Encode(wire.Header{Kind: uint8(message.KindReply), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: 1 << 40, Author: 3}, nil).Raw()
 	connected := make(chan struct{}, 100)
 	server, err := transport.Serve(transport.ServerOptions{Listen: c.genesis.Nodes[3].Address, Identity: identity, Inbox: transport.NewInbox(0),
 		Allow: func(k transport.Key) bool { return k == transport.Key(auth.NewSigner(c.key).Public()) },

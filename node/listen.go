@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/transport"
 )
 
 // checkSystem refuses to run a node on Windows, where it could not restart: recovery

@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/admission"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -32,7 +32,7 @@ func (n *Node) wake() {
 }
 
 // after has the loop call do so many ticks later, if it still runs then.
-func (n *Node) after(ticks pbft.Ticks, do func()) {
+func (n *Node) after(ticks message.Ticks, do func()) {
 	time.AfterFunc(time.Duration(ticks)*tick, func() {
 		select {
 		case n.calls <- do:
@@ -133,7 +133,7 @@ func (n *Node) take(do func() error) {
 	}
 	took := time.Since(began)
 	n.load.Worked(took)
-	n.core.Took(pbft.Ticks(took / tick))
+	n.core.Took(message.Ticks(took / tick))
 	after, needed := n.core.Wake()
 	wakes := needed && after <= 1
 	if needed && after == 0 {
@@ -141,7 +141,7 @@ func (n *Node) take(do func() error) {
 	} else if wait, ok := n.scheduler.Deferred(); ok {
 		n.arm(wait)
 	} else if needed || n.peers.transient {
-		n.arm(time.Duration(min(after, pbft.Ticks(linkIdle/tick))) * tick)
+		n.arm(time.Duration(min(after, message.Ticks(linkIdle/tick))) * tick)
 	}
 	if len(n.peers.subscribers.lost) > 0 {
 		n.arm(lostRetry)
@@ -182,7 +182,7 @@ func (n *Node) round(ended *syncResult) error {
 	now, wall := n.readClocks()
 	n.core.Begin(now, wall, d.full)
 	if late, ok := n.cpu.result(); ok {
-		n.core.Waited(pbft.Ticks(late / tick))
+		n.core.Waited(message.Ticks(late / tick))
 		n.load.Waited(late)
 	}
 	began := time.Now()
@@ -245,7 +245,7 @@ func (n *Node) poll() {
 		n.queued[0]()
 	}
 	n.peers.poll(n.core.LinkUp)
-	n.peers.inbox.Arriving(func(key transport.Key, took time.Duration) { n.core.Arriving(key, pbft.Ticks(took/tick)) })
+	n.peers.inbox.Arriving(func(key transport.Key, took time.Duration) { n.core.Arriving(key, message.Ticks(took/tick)) })
 }
 
 // startFlush flushes the stores that a state transfer waits for, or all before a truncation.
@@ -279,7 +279,7 @@ func (n *Node) deliver(r transport.Received, c admission.Call) bool {
 		n.answerLineage(r.From, f)
 		return false // the answer may be long, so a connection that keeps asking is slowed down
 	}
-	if pbft.Kind(f.Kind) == pbft.KindProbe && n.salvages.includes(f.Group) {
+	if message.Kind(f.Kind) == message.KindProbe && n.salvages.includes(f.Group) {
 		answerProbe(r, *n.folder.Directory.Epoch.Config, n.folder, salvaging)
 		return true
 	}
@@ -324,7 +324,7 @@ func (n *Node) startSync(handled int) error {
 func (n *Node) synced(result syncResult) {
 	n.lastSync = result.took
 	n.core.Synced(result.durable)
-	n.core.Took(pbft.Ticks(result.took / tick))
+	n.core.Took(message.Ticks(result.took / tick))
 	if result.took > stallTime+time.Duration(n.core.CPUDelay())*tick {
 		n.o.Log.Warn("slow WAL sync", "took", result.took)
 		if n.disk.stalls.slowSync(time.Now(), result.took) {
@@ -362,7 +362,7 @@ func (n *Node) flushed(result flushResult) error {
 	} else if retained == nil {
 		if d.walCorrupt.Load() { // an idle node has no later round, and a restart would lose its votes
 			d.rewritePause = min(max(2*d.rewritePause, flushEvery), rereadAfter)
-			n.after(pbft.Ticks(d.rewritePause/tick), n.wake)
+			n.after(message.Ticks(d.rewritePause/tick), n.wake)
 		}
 		return nil // too much was executed meanwhile; a later round flushes again
 	}

@@ -10,14 +10,14 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // appender appends each operation and its suffix to one row, and returns the row.
@@ -69,7 +69,7 @@ func (c *cluster) wantResult(op, want string) {
 
 func (c *cluster) checkpointed(id int) {
 	c.t.Helper()
-	c.until(id, "checkpointed", func(r pbft.Report, _ host.TransferStats) bool { return r.Stable > 0 && r.Stable == r.Executed })
+	c.until(id, "checkpointed", func(r message.Report, _ host.TransferStats) bool { return r.Stable > 0 && r.Stable == r.Executed })
 }
 
 // wantRefusal runs a node that must end with an error.

@@ -10,11 +10,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // monitor is what an operator sees: metrics and health.
@@ -64,14 +65,14 @@ func newMonitor(state func(context.Context) (state, bool)) *monitor {
 func (m *monitor) zeroCounters() {
 	const unknown = "unknown" // the name of a value beyond an enum's last
 	for kind := range pbft.EventOver + 1 {
-		m.events.WithLabelValues(kind.String(), pbft.ReasonNone.String())
+		m.events.WithLabelValues(kind.String(), message.ReasonNone.String())
 	}
 	for _, kind := range []pbft.EventKind{pbft.EventIgnored, pbft.EventLeft, pbft.EventEvidence, pbft.EventHalted} {
-		for reason := pbft.ReasonNone; reason.String() != unknown; reason++ {
+		for reason := message.ReasonNone; reason.String() != unknown; reason++ {
 			m.events.WithLabelValues(kind.String(), reason.String())
 		}
 	}
-	for kind := pbft.Kind(1); kind.String() != unknown; kind++ {
+	for kind := message.Kind(1); kind.String() != unknown; kind++ {
 		m.frames.WithLabelValues(kind.String())
 		m.bytes.WithLabelValues(kind.String())
 	}
@@ -85,7 +86,7 @@ func (m *monitor) sent(f *wire.Frame) {
 	m.etcd.sent.Add(float64(len(f.Raw())))
 	c := &m.kinds[f.Kind]
 	if c.frames == nil {
-		kind := pbft.Kind(f.Kind).String()
+		kind := message.Kind(f.Kind).String()
 		c.frames, c.bytes = m.frames.WithLabelValues(kind), m.bytes.WithLabelValues(kind)
 	}
 	c.frames.Inc()
@@ -176,7 +177,7 @@ func (n *Node) state(ctx context.Context) (state, bool) {
 }
 
 // seekReadmission is called with each report that tells a monitor whether a replica is ready.
-func (n *Node) seekReadmission(r *pbft.Report) {
+func (n *Node) seekReadmission(r *message.Report) {
 	if !r.Active {
 		n.core.SeekReadmission()
 		n.wake()

@@ -8,14 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // cluster is n node folders on loopback, and a client's key.
@@ -35,7 +36,7 @@ func newCluster(t testing.TB, n int, change ...func(*client.Genesis)) *cluster {
 	_, c.other, _ = ed25519.GenerateKey(rand.Reader)
 	c.genesis = &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: "2026-01-01T00:00:00Z", Demo: true,
 		Protocol: client.NewestProtocol(), Clients: []string{fmt.Sprintf("%x", []byte(c.key.Public().(ed25519.PublicKey))), fmt.Sprintf("%x", []byte(c.other.Public().(ed25519.PublicKey)))},
-		Operators: []string{}, Params: client.NewGenesisParams(pbft.Defaults())}
+		Operators: []string{}, Params: client.NewGenesisParams(message.Defaults())}
 	for _, f := range change {
 		f(c.genesis)
 	}
@@ -85,18 +86,18 @@ func (c *cluster) stop(ids ...int) {
 	}
 }
 
-// session drives one pbft.Client over real links, one operation at a time.
-type session struct {
+// session drives one session.Client over real links, one operation at a time.
+type testSession struct {
 	t     testing.TB
-	core  *pbft.Client
+	core  *session.Client
 	inbox *transport.Inbox
 	links []*transport.Link
 	began time.Time
 	token uint64
-	id    pbft.SessionID
+	id    message.SessionID
 }
 
-func (c *cluster) open() *session {
+func (c *cluster) open() *testSession {
 	c.t.Helper()
 	cfg, err := c.genesis.Config()
 	if err != nil {
@@ -106,13 +107,13 @@ func (c *cluster) open() *session {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	var id pbft.SessionID
+	var id message.SessionID
 	w := wire.Writer{}
 	w.I64(time.Now().UnixMilli())
 	copy(id[:], w.B)
 	rand.Read(id[8:])
-	s := &session{t: c.t, id: id, inbox: transport.NewInbox(0), began: time.Now(),
-		core: pbft.NewClient(cfg, pbft.ClientDefaults(), auth.NewSigner(c.key), []byte("default"), id)}
+	s := &testSession{t: c.t, id: id, inbox: transport.NewInbox(0), began: time.Now(),
+		core: session.NewClient(cfg, session.ClientDefaults(), auth.NewSigner(c.key), []byte("default"), id)}
 	for i, n := range c.genesis.Nodes {
 		s.links = append(s.links, transport.Dial(transport.DialOptions{Address: n.Address, Want: transport.Key(cfg.Members[i]),
 			Identity: identity, Inbox: s.inbox}))
@@ -125,9 +126,9 @@ func (c *cluster) open() *session {
 	return s
 }
 
-func (s *session) do(op kv.Op) kv.Result {
+func (s *testSession) do(op kv.Op) kv.Result {
 	s.t.Helper()
-	var out pbft.ClientEffects
+	var out session.ClientEffects
 	s.token++
 	deadline := time.Now().Add(2 * time.Minute)
 	s.core.Submit(s.token, op.Encode(), 1<<40)
@@ -141,7 +142,7 @@ func (s *session) do(op kv.Op) kv.Result {
 			}
 		}
 		for _, d := range out.Done {
-			if d.Token != s.token || d.Outcome != pbft.OutcomeDone {
+			if d.Token != s.token || d.Outcome != client.OutcomeDone {
 				s.t.Fatalf("operation %d ended %v", d.Token, d)
 			}
 			r, err := kv.DecodeResult(d.Result)
@@ -153,7 +154,7 @@ func (s *session) do(op kv.Op) kv.Result {
 		out.Reset()
 		select {
 		case <-timer.C:
-			s.core.Clock(pbft.Ticks(time.Since(s.began)/(10*time.Millisecond)), &out)
+			s.core.Clock(message.Ticks(time.Since(s.began)/(10*time.Millisecond)), &out)
 		case <-s.inbox.Ready():
 			for _, r := range s.inbox.Drain(nil, 100) {
 				f, err := wire.Decode(r.Frame)
@@ -170,12 +171,12 @@ func (s *session) do(op kv.Op) kv.Result {
 	return kv.Result{}
 }
 
-func (s *session) put(key, value string) int64 {
+func (s *testSession) put(key, value string) int64 {
 	s.t.Helper()
 	return s.do(kv.Put{Key: []byte(key), Value: []byte(value)}).Revision
 }
 
-func (s *session) get(key string) string {
+func (s *testSession) get(key string) string {
 	s.t.Helper()
 	r := s.do(kv.Range{Interval: kv.Interval{Key: []byte(key)}})
 	reply, ok := r.Reply.(kv.RangeReply)

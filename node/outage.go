@@ -7,14 +7,14 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
-// maxReportState bounds pbft.Report.State, in bytes.
+// maxReportState bounds message.Report.State, in bytes.
 const maxReportState = 255
 
 // keyRefusal is the reason for which group 0 has refused a node's new key.
@@ -86,9 +86,9 @@ func serveState(o Options, f *folder, state func() string) (stop func(), err err
 }
 
 // answerProbe answers in the epoch of the client, which a node without a WAL may not know.
-func answerProbe(r transport.Received, cfg pbft.Config, node *folder, state string) {
+func answerProbe(r transport.Received, cfg message.Config, node *folder, state string) {
 	f, err := wire.Decode(r.Frame)
-	if err != nil || pbft.Kind(f.Kind) != pbft.KindProbe {
+	if err != nil || message.Kind(f.Kind) != message.KindProbe {
 		return
 	}
 	g := node.Directory.Group(f.Group)
@@ -97,8 +97,8 @@ func answerProbe(r transport.Received, cfg pbft.Config, node *folder, state stri
 	}
 	id := slices.Index(g.Seats.Nodes, node.ID)
 	cfg.Group, cfg.Epoch = f.Group, f.Epoch
-	if m, err := pbft.Decode(&cfg, f); err == nil {
+	if m, err := message.Decode(&cfg, f); err == nil {
 		probe, _ := m.Probe()
-		r.From.Send((&pbft.Report{Nonce: probe.Nonce, State: state}).Frame(&cfg, id).Raw())
+		r.From.Send((&message.Report{Nonce: probe.Nonce, State: state}).Frame(&cfg, id).Raw())
 	}
 }

@@ -9,15 +9,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // formerKeys is how many keys of a member may connect, including the current one. A former
@@ -295,7 +295,7 @@ func (p *peers) linkUp(x *peer) {
 func (p *peers) asked(l *transport.Link, f *wire.Frame) {
 	who, question := questionOf(l.Key(), f)
 	p.callers.note(who, l, question)
-	if pbft.Kind(f.Kind) == pbft.KindRequest {
+	if message.Kind(f.Kind) == message.KindRequest {
 		p.delay.Asked(l, l.Key(), time.Now())
 	}
 }
@@ -305,7 +305,7 @@ func (p *peers) asked(l *transport.Link, f *wire.Frame) {
 // the one that is being served: any other session asks again, and is then answered at once.
 func (p *peers) toClient(key transport.Key, f *wire.Frame) {
 	who, question := questionOf(key, f)
-	if pbft.IsTentative(f) { // the final reply follows
+	if message.IsTentative(f) { // the final reply follows
 		question = 0
 	}
 	asked := p.callers.answer(who, question)
@@ -313,12 +313,12 @@ func (p *peers) toClient(key transport.Key, f *wire.Frame) {
 		p.toSubscriber(who, asked, f)
 		return
 	}
-	unasked := f.Kind == control.Kind && who.thread == pbft.Thread{} && p.nodes[key] == nil
-	if l := p.asking; pbft.Kind(f.Kind) == pbft.KindEpochs && l != nil && l.Key() == key {
+	unasked := f.Kind == control.Kind && who.thread == message.Thread{} && p.nodes[key] == nil
+	if l := p.asking; message.Kind(f.Kind) == message.KindEpochs && l != nil && l.Key() == key {
 		asked = l // it names no thread, and each connection that needs it gets its own
 	}
 	if l := asked; l != nil && !unasked {
-		if pbft.Kind(f.Kind) == pbft.KindReply {
+		if message.Kind(f.Kind) == message.KindReply {
 			p.delay.Answered(l, time.Now())
 		}
 		p.sends.Offer(l, f.Raw())

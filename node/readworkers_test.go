@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/admission"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
 )
 
 const listedKeys = 100
@@ -66,7 +66,7 @@ func TestWorkersReadBesideCheckpointsDefragmentationAndTransfer(t *testing.T) {
 		s.put(fmt.Sprint("k", i%2), strings.Repeat("x", 200<<10))
 	}
 	for id := range 3 {
-		c.until(id, "quiet", func(r pbft.Report, _ host.TransferStats) bool { return r.Stable == r.Executed })
+		c.until(id, "quiet", func(r message.Report, _ host.TransferStats) bool { return r.Stable == r.Executed })
 	}
 
 	var readers sync.WaitGroup

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestMissingLinkHoldsUpReadinessAndRotation(t *testing.T) {
@@ -46,7 +46,7 @@ func TestReplicaThatLeftAloneBecomesReadyInAnIdleGroup(t *testing.T) {
 	for route, ready := range map[string]string{"readyz": "ok\n", "metrics": `tagma_ready{group="0"} 1`} {
 		t.Run(route, func(t *testing.T) {
 			t.Parallel()
-			params := pbft.Defaults()
+			params := message.Defaults()
 			params.ViewMax = 200 // the primary gives up a view that is 4 s old
 			c := newCluster(t, 4, func(g *client.Genesis) { g.Params = client.NewGenesisParams(params) })
 			for _, id := range []int{0, 1, 2} {

@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // Unused tree files are deleted by a flush, and a node that rejects writes has no other
@@ -34,7 +34,7 @@ func TestFullDiskReclaimsTreeFiles(t *testing.T) {
 		c.checkpointed(0)
 	}
 	disk.free.Store(100)
-	c.until(0, "reclaimed its tree files", func(pbft.Report, host.TransferStats) bool {
+	c.until(0, "reclaimed its tree files", func(message.Report, host.TransferStats) bool {
 		n.wake() // as a rejected request does
 		return n.disk.stores()[0].rows.Reclaimable() == 0
 	})
@@ -55,7 +55,7 @@ func TestTruncationWaitsForTheSave(t *testing.T) {
 	n.turn.Unlock()
 	_, err := app.Do(t.Context(), kv.Put{Key: []byte("k"), Value: make([]byte, size)}.Encode())
 	c.check(err)
-	c.until(0, "truncated", func(pbft.Report, host.TransferStats) bool {
+	c.until(0, "truncated", func(message.Report, host.TransferStats) bool {
 		n.turn.Lock()
 		defer n.turn.Unlock()
 		return n.replica(0).truncated > before

@@ -84,7 +84,7 @@ type Revisions = recovery.Revisions
 //	Members   *placement.Configuration  // that its group 0 had last
 //	Survivors []*Survivor               // in the order in which their directories were given
 //	Newest    *Survivor                 // whose state was continued
-//	State     pbft.Checkpoint           // of group 0
+//	State     message.Checkpoint           // of group 0
 //	Groups    []GroupState              // ascending, without those that own nothing
 //	Over      bool                      // members from which no survivor has a state came after Members
 //	Lossy     []uint64                  // the groups other than group 0 that may lack acknowledged writes
@@ -119,7 +119,7 @@ type Revisions = recovery.Revisions
 //
 //	Complete() bool         // the survivors had every acknowledged write, unless one was faulty
 //	Intact() int            // survivors that are still members, are not convicted, and have a WAL that is neither damaged nor empty
-//	Known() pbft.Seq        // highest slot that a survivor knows of; those above State are lost
+//	Known() message.Seq        // highest slot that a survivor knows of; those above State are lost
 //	Protocol() int          // protocol version of the state
 //	Give(dir string) error  // copies a state from Salvage or OpenBackup into a directory from Create
 type Salvaged = workcopy.Salvaged
@@ -140,8 +140,8 @@ type LostData = loss.Item
 //	Dir      string
 //	Node     int
 //	Epoch    uint64
-//	Executed pbft.Seq  // slot of its state; 0 if it has none
-//	Known    pbft.Seq  // highest slot in its WAL
+//	Executed message.Seq  // slot of its state; 0 if it has none
+//	Known    message.Seq  // highest slot in its WAL
 //	Replaced bool      // another node has its place in Salvaged.Members
 //	Damaged  bool      // its WAL is corrupt, and may have had more
 //	Convicted bool     // it has lied, so only what others have signed in its WAL counts
@@ -149,7 +149,7 @@ type LostData = loss.Item
 type Survivor = workcopy.Survivor
 
 // GroupState is the state of one group in a backup or a recovery. Its fields are the
-// group's ID, Group, and the [pbft.Checkpoint] State.
+// group's ID, Group, and the [message.Checkpoint] State.
 type GroupState = workcopy.GroupState
 
 // BackupProgress says how far [BackupCluster] has come. The fields are:

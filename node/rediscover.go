@@ -7,7 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // spawn runs a task whose context ends when the node stops. The stop waits for it.

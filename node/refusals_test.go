@@ -10,17 +10,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 func wantError(t *testing.T, what string, err error, text string) {
@@ -48,7 +49,7 @@ func TestInvalidOptionsLeaveTheDirectoryAlone(t *testing.T) {
 	dir := newCluster(t, 1, func(g *client.Genesis) { g.Demo = false }).dirs[0]
 	noError(t, tryStart(Options{Dir: dir}))
 	before := fileSums(t, dir)
-	lying := func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+	lying := func(_ *message.Config, _ int, _ auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 		return next, nil
 	}
 	for name, x := range map[string]struct {
@@ -166,7 +167,7 @@ func TestNodeSupportsOnlyTheMachineVersionsOfItsProgram(t *testing.T) {
 }
 
 func TestHaltOfAReplicaStopsTheNode(t *testing.T) {
-	for why, want := range map[pbft.Reason]string{pbft.ReasonDiverged: "tagma node replace", pbft.ReasonFaults: pbft.ReasonFaults.String()} {
+	for why, want := range map[message.Reason]string{message.ReasonDiverged: "tagma node replace", message.ReasonFaults: message.ReasonFaults.String()} {
 		wantError(t, why.String(), new(Node).halted(why), want)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/state/storage"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // relocateTimeout bounds the search for a new address by a node that cannot listen at its old one.

@@ -14,15 +14,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // Proactive recovery (docs/internals/protocol/membership.md#recovery): a node that was broken into
@@ -169,11 +170,11 @@ func (n *Node) renew(key ed25519.PrivateKey) {
 	}
 	member := r.conf.Nodes[r.seat]
 	member.Key = renewed.Public()
-	q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
+	q := message.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(time.Now().UnixMilli()))
 	rand.Read(q.Session[8:])
 	op := placement.Sign(r.cfg.Cluster, r.conf.Replace(r.seat, member), own, renewed)
-	r.host.Receive(host.Source{Replica: pbft.FromClient, Client: own.Public()}, pbft.NewRequest(r.cfg, own, q, [][]byte{op}).Frame())
+	r.host.Receive(host.Source{Replica: pbft.FromClient, Client: own.Public()}, message.NewRequest(r.cfg, own, q, [][]byte{op}).Frame())
 }
 
 // replaced says why this node's key is no member's any more: it was renewed, or

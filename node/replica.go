@@ -9,22 +9,23 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // replica is what the process holds for one group, as a member or as a learner. It
 // implements multihost.Resources. The loop lock guards it.
 type replica struct {
 	node   *Node
-	first  *pbft.Config // of the group's first epoch
+	first  *message.Config // of the group's first epoch
 	store  *store
 	shares int // into which the memory budget was divided when the store opened
 	worker *worker
@@ -37,15 +38,15 @@ type replica struct {
 	// A learner has none of these.
 	host       *host.Host
 	failure    error                    // of opening it
-	cfg        *pbft.Config             // of the current epoch
+	cfg        *message.Config          // of the current epoch
 	conf       *placement.Configuration // likewise
 	seat       int                      // likewise; -1 once it is replaced
 	members    []*peer                  // by seat
 	filer      *filer                   // nil: evidence is kept in memory only
-	truncated  pbft.Seq                 // the stable checkpoint when the WAL was last truncated
+	truncated  message.Seq              // the stable checkpoint when the WAL was last truncated
 	damage     string                   // as it was logged last
 	divergence pbft.Divergence          // likewise
-	disputed   pbft.Seq                 // likewise
+	disputed   message.Seq              // likewise
 	save       lastSave
 	wal        countedLog
 }
@@ -91,7 +92,7 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 		return nil, err
 	}
 	newest := host.Newest(r.first, o.Store, records)
-	if r.filer, o.Evidence, err = openFiler(n.o.FS, datadir.GroupDir(n.o.Dir, r.first.Group), pbft.NewOpener(newest, auth.Ed25519{}), newest, n.folder.Directory.Snapshot, r.log); err != nil {
+	if r.filer, o.Evidence, err = openFiler(n.o.FS, datadir.GroupDir(n.o.Dir, r.first.Group), message.NewOpener(newest, auth.Ed25519{}), newest, n.folder.Directory.Snapshot, r.log); err != nil {
 		r.log.Warn("evidence is kept in memory only", "error", err)
 	}
 	r.wal.Log, o.Log = o.Log, &r.wal
@@ -130,7 +131,7 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 }
 
 // Enter follows the host into an epoch.
-func (r *replica) Enter(cfg *pbft.Config, conf *placement.Configuration, out host.Outbox) host.Outbox {
+func (r *replica) Enter(cfg *message.Config, conf *placement.Configuration, out host.Outbox) host.Outbox {
 	n, starting := r.node, r.cfg == nil
 	signer := auth.NewSigner(n.folder.Key)
 	r.cfg, r.conf, r.seat, r.store.replicated = cfg, conf, slices.Index(cfg.Members, signer.Public()), cfg.Size() > 1
@@ -154,18 +155,18 @@ var errOutvoted = errors.New("this replica's state differs from the one that a q
 	"start it with the others' program, and if that fails or `tagma status` shows a conviction, replace it with `tagma node replace`; see " + control.DivergenceSteps)
 
 // halted turns a halt of the protocol into the error that stops the node.
-func (n *Node) halted(why pbft.Reason) error {
+func (n *Node) halted(why message.Reason) error {
 	switch why {
-	case pbft.ReasonNone:
+	case message.ReasonNone:
 		return nil
-	case pbft.ReasonAmnesia:
+	case message.ReasonAmnesia:
 		return fmt.Errorf("peers hold votes of this replica that are missing from its WAL: %w", ErrAmnesia)
-	case pbft.ReasonReplaced:
+	case message.ReasonReplaced:
 		if r := n.replica(0); r != nil && r.cfg != nil {
 			return n.folder.replaced(r.cfg.Members)
 		}
 		return n.folder.replaced(nil)
-	case pbft.ReasonDiverged:
+	case message.ReasonDiverged:
 		return errOutvoted
 	default:
 		return fmt.Errorf("the replica stopped: %s; compare the replicas with: tagma status", why)

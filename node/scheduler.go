@@ -5,12 +5,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/admission"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // This file connects package admission to a node's frames, links and clock.
@@ -59,9 +59,9 @@ func (n scheduled) Renews(c admission.Call) bool {
 
 // Parked tells a client that its read waits for its share, so that the client does not order it.
 func (n scheduled) Parked(from transport.Received, c admission.Call) {
-	if r := n.replica(c.Frame.Group); pbft.Kind(c.Frame.Kind) == pbft.KindRead && r != nil && r.cfg != nil && r.seat >= 0 {
-		thread := pbft.ThreadOf(c.Frame)
-		notice := pbft.ReadAnswer{Nonce: binary.BigEndian.Uint64(thread[:])}
+	if r := n.replica(c.Frame.Group); message.Kind(c.Frame.Kind) == message.KindRead && r != nil && r.cfg != nil && r.seat >= 0 {
+		thread := message.ThreadOf(c.Frame)
+		notice := message.ReadAnswer{Nonce: binary.BigEndian.Uint64(thread[:])}
 		notice.MarkHeld()
 		n.peers.sends.Offer(from.From, notice.Frame(r.cfg, r.seat).Raw())
 	}
@@ -79,7 +79,7 @@ func decoded(r transport.Received) (*wire.Frame, error) {
 	}
 	if len(r.Frame) > longFrame {
 		f, err := wire.DecodeUnhashed(r.Frame)
-		if err != nil || f.Kind == control.Kind || pbft.Kind(f.Kind) == pbft.KindStateFetch || pbft.Kind(f.Kind) == pbft.KindStateBlob {
+		if err != nil || f.Kind == control.Kind || message.Kind(f.Kind) == message.KindStateFetch || message.Kind(f.Kind) == message.KindStateBlob {
 			return f, err // their digests are rarely needed
 		}
 	}
@@ -89,11 +89,11 @@ func decoded(r transport.Received) (*wire.Frame, error) {
 // callOf describes a frame of a client.
 func callOf(client transport.Key, f *wire.Frame) admission.Call {
 	c := admission.Call{Frame: f, Client: client}
-	switch kind := pbft.Kind(f.Kind); {
-	case kind == pbft.KindRequest:
-		c.Kind, c.Operations = admission.Request, pbft.OperationsOf(f)
-		c.ID.Thread, c.ID.Number, c.Identified = pbft.RequestOf(f)
-	case kind == pbft.KindRead || control.ReadsState(f):
+	switch kind := message.Kind(f.Kind); {
+	case kind == message.KindRequest:
+		c.Kind, c.Operations = admission.Request, message.OperationsOf(f)
+		c.ID.Thread, c.ID.Number, c.Identified = message.RequestOf(f)
+	case kind == message.KindRead || control.ReadsState(f):
 		c.Kind = admission.Read
 	}
 	return c
@@ -110,17 +110,17 @@ func (n *Node) forwarded(client auth.PublicKey, f *wire.Frame) {
 }
 
 // countRequest implements pbft.Shares. The requests of nodes have no share.
-func (n *Node) countRequest(q *pbft.Request, force bool) bool {
+func (n *Node) countRequest(q *message.Request, force bool) bool {
 	return n.folder.Directory.NodeOf(q.Client) != nil || n.scheduler.Count(callOf(q.Client, q.Frame()), force)
 }
 
 // endCall tells the scheduler of a frame to a client, which may end one of its calls.
 func (n *Node) endCall(client transport.Key, f *wire.Frame) {
-	if thread, number, ok := pbft.RequestOf(f); ok {
+	if thread, number, ok := message.RequestOf(f); ok {
 		if latency, ordered := n.scheduler.Replied(client, admission.RequestID{Thread: thread, Number: number}); ordered {
 			n.answered(f.Group, latency)
 		}
-	} else if pbft.Kind(f.Kind) == pbft.KindReadAnswer {
+	} else if message.Kind(f.Kind) == message.KindReadAnswer {
 		n.scheduler.Answered(client)
 	} else if f.Kind == control.Kind {
 		n.scheduler.Refused(client)

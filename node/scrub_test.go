@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // rot changes a byte every now and then in the largest file of a kind.
@@ -74,7 +74,7 @@ func TestDamageIsMended(t *testing.T) {
 	}
 	n.disk.scrub(nil, 1<<30)
 	n.wake()
-	c.until(3, "mended", func(pbft.Report, host.TransferStats) bool { return !n.disk.walCorrupt.Load() })
+	c.until(3, "mended", func(message.Report, host.TransferStats) bool { return !n.disk.walCorrupt.Load() })
 	if err := n.disk.wal.Scrub(); err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // largeFiles stands for the files of a store of any size. Its position counts bytes.

@@ -8,11 +8,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/edverify"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 const (
@@ -42,7 +42,7 @@ const (
 // Votes are left to the loop: they are few, and it never checks the Prepares beyond a quorum.
 type signatures struct {
 	*edverify.Verifier
-	cluster *pbft.Config // any of the cluster: requests name no group
+	cluster *message.Config // any of the cluster: requests name no group
 	allowed func(auth.PublicKey) bool
 
 	mu           sync.Mutex
@@ -70,7 +70,7 @@ const (
 	validKnown
 )
 
-func newSignatures(cluster *pbft.Config, tableBytes int64, allowed func(auth.PublicKey) bool) *signatures {
+func newSignatures(cluster *message.Config, tableBytes int64, allowed func(auth.PublicKey) bool) *signatures {
 	return &signatures{Verifier: edverify.New(tableBytes, allowed), cluster: cluster, allowed: allowed,
 		credit: map[auth.PublicKey]int{}, young: map[signedFrame]verdict{}, old: map[signedFrame]verdict{}}
 }
@@ -80,7 +80,7 @@ func costOfCheck(f *wire.Frame) int { return checkCost * (1 + len(f.Raw())/check
 // checkAhead implements transport.Inbox.OnRead. It returns the frame if it has had to hash it.
 func (s *signatures) checkAhead(from transport.Key, raw []byte) *wire.Frame {
 	f, err := wire.DecodeUnhashed(raw)
-	if err != nil || pbft.Kind(f.Kind) != pbft.KindRequest || !s.affords(from, f) || !s.signedItself(from, f) {
+	if err != nil || message.Kind(f.Kind) != message.KindRequest || !s.affords(from, f) || !s.signedItself(from, f) {
 		return nil
 	}
 	if f, err = wire.Decode(raw); err != nil {
@@ -105,7 +105,7 @@ func (s *signatures) affords(key auth.PublicKey, f *wire.Frame) bool {
 
 // signedItself reports whether a frame is a well-formed request whose signature must be that of the key.
 func (s *signatures) signedItself(key auth.PublicKey, f *wire.Frame) bool {
-	m, err := pbft.Decode(s.cluster, f)
+	m, err := message.Decode(s.cluster, f)
 	if err != nil {
 		return false
 	}
@@ -141,9 +141,9 @@ func (s *signatures) finish(id signedFrame, valid bool) {
 	}
 }
 
-// VerifyFrame is what a pbft.Opener calls for a signature that the loop needs.
+// VerifyFrame is what a message.Opener calls for a signature that the loop needs.
 func (s *signatures) VerifyFrame(key auth.PublicKey, f *wire.Frame) bool {
-	if pbft.Kind(f.Kind) != pbft.KindRequest {
+	if message.Kind(f.Kind) != message.KindRequest {
 		return s.Verify(key, f.Statement(), f.Signature)
 	}
 	id, cost := signedBy(key, f), costOfCheck(f)

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/edverify"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // checker stands for the links and the loop of a node, and for one client.
@@ -27,7 +27,7 @@ func seededSigner(seed byte) auth.Signer {
 
 // newChecker returns one whose client has earned so many checks ahead.
 func newChecker(t *testing.T, earned int) *checker {
-	c := &checker{t: t, signer: seededSigner(1), signatures: newSignatures(&pbft.Config{}, edverify.TableBytes, func(auth.PublicKey) bool { return true })}
+	c := &checker{t: t, signer: seededSigner(1), signatures: newSignatures(&message.Config{}, edverify.TableBytes, func(auth.PublicKey) bool { return true })}
 	for range earned * earnShare {
 		if f := c.read(c.next(nil)); !c.opens(f) {
 			t.Fatal("a valid request is refused")
@@ -38,7 +38,7 @@ func newChecker(t *testing.T, earned int) *checker {
 }
 
 func (c *checker) request(by auth.Signer, number uint64, op []byte) *wire.Frame {
-	return pbft.NewRequest(c.cluster, by, pbft.Request{Keyspace: []byte("k"), Number: number}, [][]byte{op}).Frame()
+	return message.NewRequest(c.cluster, by, message.Request{Keyspace: []byte("k"), Number: number}, [][]byte{op}).Frame()
 }
 
 func (c *checker) next(op []byte) *wire.Frame {
@@ -56,9 +56,9 @@ func (c *checker) read(f *wire.Frame) *wire.Frame {
 
 // opens has the loop verify a frame, for a host that has not seen it.
 func (c *checker) opens(f *wire.Frame) bool {
-	m, err := pbft.Decode(c.cluster, f)
+	m, err := message.Decode(c.cluster, f)
 	if err == nil {
-		_, err = pbft.NewOpener(c.cluster, c.signatures).Open(m)
+		_, err = message.NewOpener(c.cluster, c.signatures).Open(m)
 	}
 	return err == nil
 }
@@ -121,7 +121,7 @@ func TestLinksLeaveOtherFramesToTheLoop(t *testing.T) {
 	delegated := c.request(delegator{c.signer, temporary}, 100, nil)
 	for _, raw := range [][]byte{
 		[]byte("junk"),
-		(&pbft.Probe{}).Frame(c.cluster).Raw(),
+		(&message.Probe{}).Frame(c.cluster).Raw(),
 		wire.Encode(valid.Header, valid.Body).Raw(),
 		c.request(seededSigner(2), 1, nil).Raw(),
 		c.next(make([]byte, 4*checkBytes)).Raw(), // costs more than the key has earned
@@ -253,7 +253,7 @@ func TestFloodOfFalseSignaturesWaitsForTheScheduler(t *testing.T) {
 		t.Fatalf("%d checks by the link, %d by the loop and %d tables; want all but the first %d by the link, and one", ahead, later, v.Tables(), earnShare)
 	}
 	for i := range uint64(flood) {
-		q := pbft.NewRequest(v.cluster, auth.NewSigner(c.key), pbft.Request{Keyspace: []byte("default"), Session: s.id, Number: puts + 1, Acked: puts}, [][]byte{fmt.Append(nil, i)})
+		q := message.NewRequest(v.cluster, auth.NewSigner(c.key), message.Request{Keyspace: []byte("default"), Session: s.id, Number: puts + 1, Acked: puts}, [][]byte{fmt.Append(nil, i)})
 		s.links[0].Send(forge(q.Frame()).Raw())
 	}
 	if revision := s.put("behind", "the flood"); revision != puts+2 {

@@ -16,13 +16,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/lab/inject"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // measuredDisk reports the free space that the files of a directory leave of a capacity.
@@ -100,13 +100,13 @@ func TestNodeOutlastsASmallDisk(t *testing.T) {
 		}
 		rows := n.disk.stores()[0].rows
 		flush := func() {
-			c.until(0, "saved", func(r pbft.Report, _ host.TransferStats) bool { return rows.Applied() == uint64(r.Executed) })
+			c.until(0, "saved", func(r message.Report, _ host.TransferStats) bool { return rows.Applied() == uint64(r.Executed) })
 			_, err := rows.Flush()
 			c.check(err)
 		}
 		leave := func(bytes int64, full bool) {
 			c.check(fill(bytes))
-			c.until(0, "looked at its disk", func(pbft.Report, host.TransferStats) bool {
+			c.until(0, "looked at its disk", func(message.Report, host.TransferStats) bool {
 				n.wake()
 				n.turn.Lock()
 				defer n.turn.Unlock()
@@ -128,7 +128,7 @@ func TestNodeOutlastsASmallDisk(t *testing.T) {
 		}
 		for _, keyspace := range []string{"default", "new"} {
 			_, _, err := c.app(keyspace).Put(t.Context(), kv.Put{Key: key(0)})
-			if e, ok := errors.AsType[*client.Error](err); !ok || e.Outcome != pbft.OutcomeNotDone || !strings.Contains(e.Cause, "no space") {
+			if e, ok := errors.AsType[*client.Error](err); !ok || e.Outcome != client.OutcomeNotDone || !strings.Contains(e.Cause, "no space") {
 				t.Errorf("a put into keyspace %q: %v", keyspace, err)
 			}
 		}

@@ -3,11 +3,11 @@ package node
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // A node is often replaced because its key may be in other hands. Yet that key must still connect
@@ -58,11 +58,11 @@ func (p *peers) mayTunnel(key transport.Key) bool { return p.standing(key) == in
 // accepts reports whether a frame is handled that comes from a key outside this node's groups.
 // A retired key gets the directory, and the closings of the epochs that it has missed.
 func (n *Node) accepts(key transport.Key, f *wire.Frame) bool {
-	kind := pbft.Kind(f.Kind)
-	if kind == pbft.KindRequest { // the replicated policy refuses it, and says so
+	kind := message.Kind(f.Kind)
+	if kind == message.KindRequest { // the replicated policy refuses it, and says so
 		return true
 	}
-	if n.peers.standing(key) != retired || kind == pbft.KindEpochs || control.SharesDirectory(f) {
+	if n.peers.standing(key) != retired || kind == message.KindEpochs || control.SharesDirectory(f) {
 		return true
 	}
 	r := n.replica(f.Group)

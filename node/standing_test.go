@@ -13,19 +13,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // The nodes of a rightsCluster. Only the first runs, and is all of group 0.
@@ -43,7 +44,7 @@ type rightsCluster struct {
 	operator ed25519.PrivateKey
 	admin    *admin.Conn
 	dir      *directory.Snapshot
-	cfg      *pbft.Config // of group 0
+	cfg      *message.Config // of group 0
 }
 
 func newRightsCluster(t *testing.T) *rightsCluster {
@@ -184,11 +185,11 @@ func ask[M control.Message](l *keyLink, question control.Message) (answer M) {
 }
 
 // call sends a read or a request, and returns its answer, which has a kind.
-func (l *keyLink) call(f *wire.Frame, kind pbft.Kind) *pbft.Message {
+func (l *keyLink) call(f *wire.Frame, kind message.Kind) *message.Message {
 	l.Send(f.Raw())
-	isAnswer := func(f *wire.Frame) bool { return pbft.Kind(f.Kind) == kind }
+	isAnswer := func(f *wire.Frame) bool { return message.Kind(f.Kind) == kind }
 	frames := l.await(isAnswer)
-	m, err := pbft.Decode(l.c.cfg, frames[slices.IndexFunc(frames, isAnswer)])
+	m, err := message.Decode(l.c.cfg, frames[slices.IndexFunc(frames, isAnswer)])
 	noError(l.c.t, err)
 	return m
 }
@@ -198,8 +199,8 @@ func (l *keyLink) isRetired() bool {
 	return l.c.nodes[runningNode].peers.standing(auth.NewSigner(l.key).Public()) == retired
 }
 
-func hasKind(frames []*wire.Frame, kind pbft.Kind) bool {
-	return slices.ContainsFunc(frames, func(f *wire.Frame) bool { return pbft.Kind(f.Kind) == kind })
+func hasKind(frames []*wire.Frame, kind message.Kind) bool {
+	return slices.ContainsFunc(frames, func(f *wire.Frame) bool { return message.Kind(f.Kind) == kind })
 }
 
 // linkActions are the rows of the manual's table.
@@ -207,14 +208,14 @@ var linkActions = map[string]func(*keyLink) bool{
 	"Connect":                    func(*keyLink) bool { return true },
 	"Read the cluster directory": func(l *keyLink) bool { return ask[*control.DirectoryPage](l, &control.GetDirectory{}) != nil },
 	"Read the status of a replica": func(l *keyLink) bool {
-		return hasKind(l.exchange((&pbft.Probe{Nonce: 2}).Frame(l.c.cfg)), pbft.KindReport)
+		return hasKind(l.exchange((&message.Probe{Nonce: 2}).Frame(l.c.cfg)), message.KindReport)
 	},
 	"Read a node's version, clock, load and links": func(l *keyLink) bool {
 		return ask[*control.Vitals](l, &control.GetVitals{}) != nil || ask[*control.Links](l, &control.GetLinks{}) != nil
 	},
 	"Open a tunnel": func(l *keyLink) bool { return l.c.tunnel(l.key) != nil },
 	"Use a node as a coordinator": func(l *keyLink) bool {
-		return ask[*control.SignedAnswer](l, control.NewForward(auth.NewSigner(l.key), l.c.cfg.Members[0], (&pbft.Probe{Nonce: 3}).Frame(l.c.cfg))) != nil
+		return ask[*control.SignedAnswer](l, control.NewForward(auth.NewSigner(l.key), l.c.cfg.Members[0], (&message.Probe{Nonce: 3}).Frame(l.c.cfg))) != nil
 	},
 	"List keyspaces": func(l *keyLink) bool {
 		list := ask[*control.Keyspaces](l, &control.GetKeyspaces{})
@@ -224,18 +225,18 @@ var linkActions = map[string]func(*keyLink) bool{
 		return list != nil && len(list.Page) > 0
 	},
 	"Read keys": func(l *keyLink) bool {
-		read := (&pbft.Read{Nonce: 4, Keyspace: []byte("k"), Ops: [][]byte{kv.Range{Interval: kv.Interval{Key: []byte("a")}}.Encode()}}).Frame(l.c.cfg)
+		read := (&message.Read{Nonce: 4, Keyspace: []byte("k"), Ops: [][]byte{kv.Range{Interval: kv.Interval{Key: []byte("a")}}.Encode()}}).Frame(l.c.cfg)
 		if l.isRetired() {
-			return hasKind(l.exchange(read), pbft.KindReadAnswer)
+			return hasKind(l.exchange(read), message.KindReadAnswer)
 		}
-		answer, _ := l.call(read, pbft.KindReadAnswer).ReadAnswer()
-		return answer.Items[0].Kind == pbft.ReadRows
+		answer, _ := l.call(read, message.KindReadAnswer).ReadAnswer()
+		return answer.Items[0].Kind == message.ReadRows
 	},
 	"Write keys": func(l *keyLink) bool {
-		q := pbft.Request{Keyspace: []byte("k"), Number: 1}
+		q := message.Request{Keyspace: []byte("k"), Number: 1}
 		binary.BigEndian.PutUint64(q.Session[:], uint64(time.Now().UnixMilli()))
-		reply, _ := l.call(pbft.NewRequest(l.c.cfg, auth.NewSigner(l.key), q, [][]byte{kv.Put{Key: []byte("a")}.Encode()}).Frame(), pbft.KindReply).Reply()
-		return reply.Status == pbft.Done || reply.Status == pbft.Tentative
+		reply, _ := l.call(message.NewRequest(l.c.cfg, auth.NewSigner(l.key), q, [][]byte{kv.Put{Key: []byte("a")}.Encode()}).Frame(), message.KindReply).Reply()
+		return reply.Status == message.Done || reply.Status == message.Tentative
 	},
 	"Connect through a temporary key": func(l *keyLink) bool {
 		_, temporary, err := ed25519.GenerateKey(nil)
@@ -300,8 +301,8 @@ func TestRetiredKeyGetsOnlyTheDirectory(t *testing.T) {
 	t.Parallel()
 	c := newRightsCluster(t)
 	key := c.replace(t, spareNode)
-	frames := []*wire.Frame{(&pbft.Probe{}).Frame(c.cfg), (&pbft.Watch{Keyspace: []byte("k")}).Frame(c.cfg),
-		(&pbft.Read{Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{[]byte(machineid.Query)}}).Frame(c.cfg), (&pbft.StateFetch{Part: pbft.StateHead}).Frame(c.cfg, 0),
+	frames := []*wire.Frame{(&message.Probe{}).Frame(c.cfg), (&message.Watch{Keyspace: []byte("k")}).Frame(c.cfg),
+		(&message.Read{Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{[]byte(machineid.Query)}}).Frame(c.cfg), (&message.StateFetch{Part: message.StateHead}).Frame(c.cfg, 0),
 		control.Packet{Body: &control.GetLineage{}}.Frame(control.AnyCluster)}
 	for _, m := range control.Messages() {
 		if strings.HasPrefix(fmt.Sprintf("%T", m), "*control.Get") {
@@ -370,9 +371,9 @@ func TestStandingOfKeys(t *testing.T) {
 
 // A node that was down while its key was replaced learns that only through these frames.
 func TestRetiredKeyMayLearnWhatItHasMissed(t *testing.T) {
-	old, cfg := auth.PublicKey{1}, &pbft.Config{Epoch: 1}
-	n := &Node{peers: &peers{known: map[int][]transport.Key{0: {old, {2}}}}, replicas: []*replica{{first: &pbft.Config{}, cfg: cfg}}}
-	frames := []*wire.Frame{(&pbft.Probe{}).Frame(&pbft.Config{}), (&pbft.Epochs{}).Frame(&pbft.Config{Group: 1})}
+	old, cfg := auth.PublicKey{1}, &message.Config{Epoch: 1}
+	n := &Node{peers: &peers{known: map[int][]transport.Key{0: {old, {2}}}}, replicas: []*replica{{first: &message.Config{}, cfg: cfg}}}
+	frames := []*wire.Frame{(&message.Probe{}).Frame(&message.Config{}), (&message.Epochs{}).Frame(&message.Config{Group: 1})}
 	for _, m := range []control.Message{&control.Hello{}, &control.GetDirectory{}, &control.DirectoryPage{}, &control.GetRoute{}} {
 		frames = append(frames, control.Packet{Body: m}.Frame(cfg.Cluster))
 	}
@@ -382,7 +383,7 @@ func TestRetiredKeyMayLearnWhatItHasMissed(t *testing.T) {
 		}
 	}
 	// A control message names no epoch, so it must not pass for one of an earlier epoch.
-	if n.accepts(old, (&pbft.Probe{}).Frame(cfg)) || n.accepts(old, control.Packet{Body: &control.GetVitals{}}.Frame(cfg.Cluster)) {
+	if n.accepts(old, (&message.Probe{}).Frame(cfg)) || n.accepts(old, control.Packet{Body: &control.GetVitals{}}.Frame(cfg.Cluster)) {
 		t.Error("it may read the status of a group whose members have changed")
 	}
 }

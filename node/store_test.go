@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 func TestDefragmentationWithoutSpaceIsLoggedOnce(t *testing.T) {

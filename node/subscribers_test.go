@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // clientConnection is both ends of a client's connection to a node.
@@ -44,7 +44,7 @@ func connectionsOfOneKey(t *testing.T, count int) (p *peers, key transport.Key, 
 
 // serials returns those of the updates that the node has sent over the connection since the last call.
 func (c clientConnection) serials(t *testing.T) (serials []uint64) {
-	c.accepted.Send((&pbft.Probe{}).Frame(&pbft.Config{}).Raw()) // it arrives after them
+	c.accepted.Send((&message.Probe{}).Frame(&message.Config{}).Raw()) // it arrives after them
 	for {
 		<-c.inbox.Ready()
 		for _, r := range c.inbox.Drain(nil, 100) {
@@ -65,8 +65,8 @@ func (c clientConnection) serials(t *testing.T) (serials []uint64) {
 
 func TestUpdatesGoOnlyToTheSubscribersConnection(t *testing.T) {
 	p, key, connections := connectionsOfOneKey(t, 2)
-	cfg := &pbft.Config{}
-	request := asker{key, pbft.ThreadOf((&subscription.Request{}).Read(7, []byte("k")).Frame(cfg))}
+	cfg := &message.Config{}
+	request := asker{key, message.ThreadOf((&subscription.Request{}).Read(7, []byte("k")).Frame(cfg))}
 	update := func(serial uint64, status subscription.Status) {
 		p.toClient(key, (&subscription.Update{Nonce: 7, Serial: serial, Status: status}).Frame(subscription.Header(cfg, 0)))
 		p.sends.Flush()
@@ -107,7 +107,7 @@ func TestSubscriptionsWithoutALastUpdateAreForgotten(t *testing.T) {
 	_, key, connections := connectionsOfOneKey(t, 1)
 	var links subscriberLinks
 	link, now := connections[0].accepted, time.Now()
-	idle, renewed := asker{key, pbft.Thread{1}}, asker{key, pbft.Thread{2}}
+	idle, renewed := asker{key, message.Thread{1}}, asker{key, message.Thread{2}}
 	links.find(idle, link, false, now)
 	links.find(renewed, link, false, now)
 	for range 5 {

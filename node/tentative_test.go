@@ -9,14 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // commitGate holds back the Commits of slots that got tentative replies.
@@ -30,17 +30,17 @@ type commitGate struct {
 type gatedOutbox struct {
 	host.Outbox
 	gate     *commitGate
-	cfg      *pbft.Config
-	after    func(pbft.Ticks, func())
-	answered pbft.Seq
+	cfg      *message.Config
+	after    func(message.Ticks, func())
+	answered message.Seq
 }
 
-func (g *commitGate) behave(cfg *pbft.Config, _ int, _ auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {
+func (g *commitGate) behave(cfg *message.Config, _ int, _ auth.Signer, next host.Outbox, after func(message.Ticks, func())) (host.Outbox, error) {
 	return &gatedOutbox{Outbox: next, gate: g, cfg: cfg, after: after}, nil
 }
 
 func (o *gatedOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
-	if m, err := pbft.Decode(o.cfg, f); err == nil && pbft.IsTentative(f) && o.gate.closed.Load() {
+	if m, err := message.Decode(o.cfg, f); err == nil && message.IsTentative(f) && o.gate.closed.Load() {
 		p, _ := m.Reply()
 		o.answered = p.Seq
 		o.gate.slot.Store(max(o.gate.slot.Load(), uint64(p.Seq)))
@@ -49,8 +49,8 @@ func (o *gatedOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
 }
 
 func (o *gatedOutbox) ToReplica(id int, f *wire.Frame) {
-	m, err := pbft.Decode(o.cfg, f)
-	if err != nil || m.Kind() != pbft.KindCommit || !o.gate.closed.Load() {
+	m, err := message.Decode(o.cfg, f)
+	if err != nil || m.Kind() != message.KindCommit || !o.gate.closed.Load() {
 		o.Outbox.ToReplica(id, f)
 		return
 	}
@@ -86,7 +86,7 @@ func (g *commitGate) put(t *testing.T, writer, observer *client.Client) (key []b
 // Whatever begins after a write was acknowledged sees it, although no replica has executed it by then.
 func TestTentativeWriteIsVisible(t *testing.T) {
 	t.Parallel()
-	params, genesis, gate, ctx := pbft.Defaults(), testcluster.Genesis(4), &commitGate{}, t.Context()
+	params, genesis, gate, ctx := message.Defaults(), testcluster.Genesis(4), &commitGate{}, t.Context()
 	params.Quiet, params.ViewTimeout = 10, params.ViewMax
 	genesis.Demo, genesis.Params = true, client.NewGenesisParams(params)
 	c := testcluster.Start(t, genesis, node.Options{Behave: gate.behave})

@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // standing asks a node that must be up how it stands.
-func (c *cluster) standing(id int) (r pbft.Report, s host.TransferStats) {
+func (c *cluster) standing(id int) (r message.Report, s host.TransferStats) {
 	c.t.Helper()
 	n, done := c.nodes[id], make(chan struct{})
 	call := func() {
@@ -36,7 +36,7 @@ func (c *cluster) standing(id int) (r pbft.Report, s host.TransferStats) {
 }
 
 // until polls a node until ok, for ten minutes at most.
-func (c *cluster) until(id int, what string, ok func(pbft.Report, host.TransferStats) bool) {
+func (c *cluster) until(id int, what string, ok func(message.Report, host.TransferStats) bool) {
 	c.t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -65,13 +65,13 @@ func TestStateTransfer(t *testing.T) {
 	for i := range 120 {
 		s.put(fmt.Sprint("k", i%80), fmt.Sprint(i)+big)
 	}
-	stable := func(r pbft.Report, _ host.TransferStats) bool { return r.Stable == r.Executed }
+	stable := func(r message.Report, _ host.TransferStats) bool { return r.Stable == r.Executed }
 	for id := range 3 {
 		c.until(id, "quiet", stable)
 	}
 	c.stop(0, 1, 2) // until they have flushed their stores, they keep all slots, from which node 3 would catch up
 	c.start(0, 1, 2, 3)
-	c.until(3, "installed", func(_ pbft.Report, s host.TransferStats) bool { return s.Installed == 1 })
+	c.until(3, "installed", func(_ message.Report, s host.TransferStats) bool { return s.Installed == 1 })
 	if _, s := c.standing(3); s.Bytes < 80*200<<10 || s.Bytes > 122*200<<10 { // the history of keys is state too
 		t.Errorf("fetched %d bytes", s.Bytes)
 	}
@@ -81,7 +81,7 @@ func TestStateTransfer(t *testing.T) {
 		t.Fatal("wrong values")
 	}
 	at, _ := c.standing(0)
-	c.until(3, "up to date", func(r pbft.Report, _ host.TransferStats) bool { return r.Executed >= at.Executed })
+	c.until(3, "up to date", func(r message.Report, _ host.TransferStats) bool { return r.Executed >= at.Executed })
 	c.stop(0, 2, 3)
 	c.start(1, 2, 3) // what was installed is durable
 	if s.get("k79") != "79"+big || s.get("before7") != big {

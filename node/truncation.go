@@ -1,6 +1,6 @@
 package node
 
-import "github.com/tagma-db/tagma/host"
+import "github.com/tagma-db/tagma/internal/host"
 
 // countedLog counts the bytes that one group has appended since the WAL was last truncated.
 type countedLog struct {

@@ -6,18 +6,18 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/fingerprint"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // ErrOtherVersion is wrapped by the error of a node whose data directory, or
@@ -121,7 +121,7 @@ func (v *versions) support(u protocol.Upgrade) bool {
 }
 
 // answer returns the node's status for a query or an order, and nil for anything else.
-func (v *versions) answer(cfg *pbft.Config, h *host.Host, op []byte) []byte {
+func (v *versions) answer(cfg *message.Config, h *host.Host, op []byte) []byte {
 	status := protocol.Status{Active: h.Protocol(), Fingerprints: fingerprint.All(), Build: v.build, ActiveMachine: h.MachineVersion(), Machines: v.machines}
 	if s := h.Plane().State(); s != nil {
 		status.LastCommand = s.LastCommand(h.Plane().Env())
@@ -139,7 +139,7 @@ func (v *versions) answer(cfg *pbft.Config, h *host.Host, op []byte) []byte {
 
 // consent signs the upgrade that the operators have ordered: protocol 2 by a founder's
 // order, and later versions by a proposal that group 0 would execute now.
-func (v *versions) consent(cfg *pbft.Config, plane host.Plane, order []byte) ([]byte, error) {
+func (v *versions) consent(cfg *message.Config, plane host.Plane, order []byte) ([]byte, error) {
 	group := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Operators: v.operators}
 	upgrade, err := group.OpenOrder(order, auth.Ed25519{})
 	if _, tag := control.PeekOp(order); tag == control.TagEnable && plane.State() != nil {

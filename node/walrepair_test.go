@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // A node that goes idle syncs once more, and stops if that fails [D6].

@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/admission"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func TestScansAreChargedOnEveryPath(t *testing.T) {
@@ -94,15 +94,15 @@ func TestAReadThatWaitsForItsShareIsNotOrdered(t *testing.T) {
 }
 
 func TestCallsAreDescribedByTheirFrames(t *testing.T) {
-	cfg := &pbft.Config{}
-	q := pbft.NewRequest(cfg, auth.NewSigner(make([]byte, 64)), pbft.Request{Keyspace: []byte("k"), Number: 7}, [][]byte{{1}, {2}, {3}}).Frame()
+	cfg := &message.Config{}
+	q := message.NewRequest(cfg, auth.NewSigner(make([]byte, 64)), message.Request{Keyspace: []byte("k"), Number: 7}, [][]byte{{1}, {2}, {3}}).Frame()
 	if c := callOf(transport.Key{}, q); c.Kind != admission.Request || !c.Identified || c.ID.Number != 7 || c.Operations != 3 {
 		t.Errorf("a request is %+v", c)
 	}
 	if c := callOf(transport.Key{}, wire.Encode(q.Header, q.Body[:40])); c.Kind != admission.Request || c.Operations != 0 {
 		t.Errorf("a truncated request is %+v", c)
 	}
-	for f, want := range map[*wire.Frame]admission.Kind{(&pbft.Read{}).Frame(cfg): admission.Read, (&pbft.Probe{}).Frame(cfg): admission.Other,
+	for f, want := range map[*wire.Frame]admission.Kind{(&message.Read{}).Frame(cfg): admission.Read, (&message.Probe{}).Frame(cfg): admission.Other,
 		control.Packet{Body: &control.GetProof{}}.Frame(cfg.Cluster): admission.Read} {
 		if got := callOf(transport.Key{}, f).Kind; got != want {
 			t.Errorf("a frame of kind %d is a call of kind %d", f.Kind, got)

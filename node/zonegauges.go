@@ -3,9 +3,9 @@ package node
 import (
 	"strings"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // zoneCounts describes one zone, or the nodes that name none.

@@ -65,7 +65,7 @@ Waiter      N=3 FENCES WAITER BUG_COORDINATOR_IGNORES_URGING
 I21Snapshot N=2 SECOND READERS LOCKFREE BUG_MISSING_KEY_UNCHECKED
 '
 rows=$(
-  sed -n 's|^.|pbft/ordering.pml &|p' <<<"$ordering"
+  sed -n 's|^.|internal/pbft/ordering.pml &|p' <<<"$ordering"
   sed -n 's|^.|internal/state/twophase/commit.pml &|p' <<<"$commit"
 )
 

@@ -2,7 +2,7 @@
 # Runs the tests of the concurrent packages under the race detector, in the tier that TIER names.
 # The quick tier has only the packages whose own code starts goroutines. SLOW=1, or a higher tier, adds
 # the slow tests and the packages that only use goroutines of others. It needs a C compiler.
-# With arguments for `go test`, it runs only those tests: scripts/race.sh -run Batch ./transport
+# With arguments for `go test`, it runs only those tests: scripts/race.sh -run Batch ./internal/transport
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 

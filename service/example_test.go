@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/service"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // A registry gives each name to the first client that asks for it, for an hour.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/storage"
 )
 
 const errNo = Error("no")

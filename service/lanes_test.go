@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func (k *keyspace) op(kind opKind, id opID) []byte {
@@ -106,7 +105,7 @@ func TestRecordsAreBoundedForEachKey(t *testing.T) {
 	}
 }
 
-var errUnknown = &client.Error{Outcome: pbft.OutcomeUnknown, Cause: "timed out"}
+var errUnknown = &client.Error{Outcome: client.OutcomeUnknown, Cause: "timed out"}
 
 // send executes an operation on a keyspace whose clock is skew ahead of the caller's.
 func (k *keyspace) send(op []byte, skew time.Duration) []byte {
@@ -296,7 +295,7 @@ func TestUnsettledCallStaysUnknown(t *testing.T) {
 			if kinds = append(kinds, opKind(op[0])); opKind(op[0]) == opSettle {
 				return statusForgotten.with(nil), nil
 			}
-			return nil, &client.Error{Outcome: pbft.OutcomeUnknown, Err: client.ErrNoSpace}
+			return nil, &client.Error{Outcome: client.OutcomeUnknown, Err: client.ErrNoSpace}
 		})
 		if !client.Unknown(err) || len(kinds) != 2 {
 			t.Errorf("%v after operations of the kinds %v", err, kinds)

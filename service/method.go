@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/queryctx"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/service/internal/typed"
 )
 
@@ -59,7 +58,7 @@ func (m Method[Req, Res]) Call(ctx context.Context, c *client.Client, request Re
 
 // tookEffect marks an error about the result of a method that has run, so that no caller takes it for a refusal.
 func tookEffect(err error) error {
-	return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: err.Error(), Next: "do not repeat the call", Err: errors.Join(err, outcome.ErrIncomplete)}
+	return &advice.Error{Outcome: client.OutcomeUnknown, Cause: err.Error(), Next: "do not repeat the call", Err: errors.Join(err, outcome.ErrIncomplete)}
 }
 
 // Encode returns the operation of a request, for a simulation's generator or for [Service.Execute].

@@ -12,10 +12,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/service"
 	"github.com/tagma-db/tagma/service/servicetest"
-	"github.com/tagma-db/tagma/storage"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // The model walks the keys upwards, and sees every write to a later key.

@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // ambush is a fault that waits for its moment: it watches what all replicas
@@ -55,24 +55,24 @@ func (w *World) watch(n *node, f *wire.Frame) {
 	if w.ambush == nil || int(f.Author) != n.id {
 		return
 	}
-	b := ballot{epoch: f.Epoch, kind: pbft.Kind(f.Kind)}
+	b := ballot{epoch: f.Epoch, kind: message.Kind(f.Kind)}
 	moment, missing := 0, w.cfg.Size().Quorum()-1
 	switch b.kind {
-	case pbft.KindNewView:
+	case message.KindNewView:
 		w.reached(n, momentView)
 		return
-	case pbft.KindPrepare: // the pre-prepare counts as one
+	case message.KindPrepare: // the pre-prepare counts as one
 		moment, missing = momentPrepared, missing-1
-	case pbft.KindCommit:
+	case message.KindCommit:
 		moment = momentCommitted
-	case pbft.KindCheckpoint:
+	case message.KindCheckpoint:
 		moment = momentStable
 	default:
 		return
 	}
-	if b.kind == pbft.KindCheckpoint {
+	if b.kind == message.KindCheckpoint {
 		r := wire.NewReader(f.Body)
-		b.seq = pbft.Seq(r.U64())
+		b.seq = message.Seq(r.U64())
 	} else {
 		v := vote(f)
 		b.view, b.seq = v.View, v.Seq

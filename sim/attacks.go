@@ -3,15 +3,16 @@ package sim
 import (
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // attacks are what the hostile client does. Saved runs name them by position.
@@ -98,7 +99,7 @@ func (h *hostileClient) forgeRequest(c *Chooser) {
 
 // forgeVote sends, over a client's link, the votes of all members for a batch of its own.
 func (h *hostileClient) forgeVote(c *Chooser) {
-	s, cfg, kind := h.confined[0], h.config(), []pbft.Kind{pbft.KindCommit, pbft.KindPrepare, pbft.KindPrePrepare}[c.Choose(3)]
+	s, cfg, kind := h.confined[0], h.config(), []message.Kind{message.KindCommit, message.KindPrepare, message.KindPrePrepare}[c.Choose(3)]
 	var body wire.Writer
 	body.U64(uint64(c.Choose(len(h.w.check.views) + 1)))
 	body.U64(uint64(len(h.w.check.states) + c.Choose(2)))
@@ -106,7 +107,7 @@ func (h *hostileClient) forgeVote(c *Chooser) {
 	to := h.someNodes(c)
 	for id := range cfg.Members {
 		header := wire.Header{Kind: uint8(kind), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(id)}
-		if kind == pbft.KindCommit {
+		if kind == message.KindCommit {
 			h.send(s, wire.Encode(header, body.B), to)
 		} else {
 			h.send(s, wire.EncodeSigned(header, body.B, s.Sign), to)
@@ -190,11 +191,11 @@ func (h *hostileClient) readForbidden(c *Chooser) {
 	var f *wire.Frame
 	switch c.Choose(5) {
 	case 0:
-		f = (&pbft.Read{Nonce: nonce, Full: pbft.FullFromAll, Keyspace: keyspace, Ops: [][]byte{op}}).Frame(cfg)
+		f = (&message.Read{Nonce: nonce, Full: message.FullFromAll, Keyspace: keyspace, Ops: [][]byte{op}}).Frame(cfg)
 	case 1:
-		f = (&pbft.Watch{Nonce: nonce, Keyspace: keyspace}).Frame(cfg)
+		f = (&message.Watch{Nonce: nonce, Keyspace: keyspace}).Frame(cfg)
 	case 2:
-		f = (&pbft.StateFetch{ID: nonce, Seq: pbft.Seq(len(h.w.check.states)), Part: pbft.StateHead}).Frame(cfg, c.Choose(len(cfg.Members)))
+		f = (&message.StateFetch{ID: nonce, Seq: message.Seq(len(h.w.check.states)), Part: message.StateHead}).Frame(cfg, c.Choose(len(cfg.Members)))
 	case 3:
 		q := control.Query{Keyspace: keyspace, Principal: s.Public(), Op: op, Limits: h.w.governance.founding.Policy.Settings.Limits()}
 		f = control.Packet{Nonce: nonce, Body: &control.GetProof{Query: q}}.Frame(cfg.Cluster)

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/unscripted"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Behaviours are the names that Behaviour knows.
@@ -33,7 +33,7 @@ func Behaviours() []string {
 //
 // after calls a function so many ticks later, when the host does nothing else.
 // The error names an unknown behaviour.
-func Behaviour(name string, cfg *pbft.Config, self int, signer auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {
+func Behaviour(name string, cfg *message.Config, self int, signer auth.Signer, next host.Outbox, after func(message.Ticks, func())) (host.Outbox, error) {
 	a := adversary{cfg: cfg, self: self, signer: signer, next: next}
 	switch name {
 	case "mute":
@@ -54,15 +54,15 @@ func Behaviour(name string, cfg *pbft.Config, self int, signer auth.Signer, next
 
 // adversary is what all wrappers have.
 type adversary struct {
-	cfg    *pbft.Config
+	cfg    *message.Config
 	self   int
 	signer auth.Signer
 	next   host.Outbox
 }
 
 // own reports whether f is of a kind and by this replica.
-func (a *adversary) own(f *wire.Frame, kind pbft.Kind) bool {
-	return pbft.Kind(f.Kind) == kind && int(f.Author) == a.self
+func (a *adversary) own(f *wire.Frame, kind message.Kind) bool {
+	return message.Kind(f.Kind) == kind && int(f.Author) == a.self
 }
 
 // signed is f with another body, signed again.
@@ -103,16 +103,16 @@ type liar struct {
 
 // ToReplica implements host.Outbox.
 func (a *liar) ToReplica(id int, f *wire.Frame) {
-	switch kind := pbft.Kind(f.Kind); {
-	case a.own(f, pbft.KindPrePrepare), a.own(f, pbft.KindPrepare):
-		a.leads = kind == pbft.KindPrePrepare
-	case a.own(f, pbft.KindCheckpoint):
+	switch kind := message.Kind(f.Kind); {
+	case a.own(f, message.KindPrePrepare), a.own(f, message.KindPrepare):
+		a.leads = kind == message.KindPrePrepare
+	case a.own(f, message.KindCheckpoint):
 		f = a.signed(f, flipped(f.Body, checkpointRoot))
-	case kind == pbft.KindBatch && !a.leads:
+	case kind == message.KindBatch && !a.leads:
 		f = wire.Encode(f.Header, flipped(f.Body, batchTime))
-	case a.own(f, pbft.KindStateBlob):
+	case a.own(f, message.KindStateBlob):
 		f = wire.Encode(f.Header, flipped(f.Body, len(f.Body)-1))
-	case kind == pbft.KindRequest: // its signature no longer fits
+	case kind == message.KindRequest: // its signature no longer fits
 		f = wire.EncodeSigned(f.Header, flipped(f.Body, len(f.Body)-1), a.signer.Sign)
 	}
 	a.next.ToReplica(id, f)
@@ -122,13 +122,13 @@ func (a *liar) ToReplica(id int, f *wire.Frame) {
 func (a *liar) ToClient(key auth.PublicKey, f *wire.Frame) {
 	if f.Kind == subscription.Kind {
 		f = a.falseUpdate(f)
-	} else if m, err := pbft.Decode(a.cfg, f); err == nil {
-		if p, ok := m.Reply(); ok && (p.Status == pbft.Done || p.Status == pbft.Tentative) {
+	} else if m, err := message.Decode(a.cfg, f); err == nil {
+		if p, ok := m.Reply(); ok && (p.Status == message.Done || p.Status == message.Tentative) {
 			lie := *p
 			lie.Digest[0] ^= 0x5a
 			if p.Full && len(p.Result) > 0 {
 				lie.Result = flipped(p.Result, len(p.Result)-1)
-				lie.Digest = pbft.ResultDigest(lie.Result)
+				lie.Digest = message.ResultDigest(lie.Result)
 			}
 			f = lie.Frame(a.cfg, a.self)
 		} else if p, ok := m.ReadAnswer(); ok {
@@ -161,14 +161,14 @@ func (a *liar) falseUpdate(f *wire.Frame) *wire.Frame {
 }
 
 // lieOf puts a false result in the place of what was read.
-func lieOf(x *pbft.ReadItem) {
-	if x.Kind != pbft.ReadRows {
+func lieOf(x *message.ReadItem) {
+	if x.Kind != message.ReadRows {
 		return
 	}
 	x.Digest[0] ^= 0x5a
 	if x.Full && len(x.Result) > 0 {
 		x.Result = flipped(x.Result, len(x.Result)-1)
-		x.Digest = pbft.ResultDigest(x.Result)
+		x.Digest = message.ResultDigest(x.Result)
 	}
 }
 
@@ -188,14 +188,14 @@ func (a *equivocator) half(id int) bool {
 // ToReplica implements host.Outbox.
 func (a *equivocator) ToReplica(id int, f *wire.Frame) {
 	switch {
-	case pbft.Kind(f.Kind) == pbft.KindBatch && a.half(id):
+	case message.Kind(f.Kind) == message.KindBatch && a.half(id):
 		f = a.second(f)
-	case a.own(f, pbft.KindPrePrepare) && a.half(id):
+	case a.own(f, message.KindPrePrepare) && a.half(id):
 		if b := a.other[vote(f).Digest]; b != nil {
 			d := b.Digest()
 			f = a.signed(f, append(append([]byte(nil), f.Body[:voteDigest]...), d[:]...))
 		}
-	case a.own(f, pbft.KindPrepare) && a.half(id):
+	case a.own(f, message.KindPrepare) && a.half(id):
 		f = a.signed(f, flipped(f.Body, voteDigest))
 	}
 	a.next.ToReplica(id, f)

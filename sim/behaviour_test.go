@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // lastFrame is an outbox that keeps the last frame for a client.
@@ -20,7 +20,7 @@ type lastFrame struct {
 func (o *lastFrame) ToClient(_ auth.PublicKey, f *wire.Frame) { o.f = f }
 
 func TestLieFalsifiesUpdates(t *testing.T) {
-	cfg, sent := &pbft.Config{}, &lastFrame{}
+	cfg, sent := &message.Config{}, &lastFrame{}
 	out, err := Behaviour("lie", cfg, 0, nil, sent, nil)
 	if err != nil {
 		t.Fatal(err)

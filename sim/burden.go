@@ -1,9 +1,9 @@
 package sim
 
 import (
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Behaviours that burden the others more than they deceive them.
@@ -41,7 +41,7 @@ func (a *corrupter) ToClient(key auth.PublicKey, f *wire.Frame) { a.next.ToClien
 // delayer sends everything delayTicks late, in order.
 type delayer struct {
 	adversary
-	after func(pbft.Ticks, func())
+	after func(message.Ticks, func())
 	held  []func() // oldest first, at most maxDelayed
 }
 

@@ -7,11 +7,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/contract"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // checker is what an all-knowing observer holds against the run. Its size is
@@ -26,7 +28,7 @@ type checker struct {
 	roots     map[spot]wire.Digest // as first signed
 	votes     map[ballot][32]byte
 	last      *wire.Frame // looked at already
-	views     map[pbft.View]bool
+	views     map[message.View]bool
 	latest    []string    // newest value written, by key
 	writes    [][]written // what keys became, by key, in the order of execution
 	marks     map[string]int
@@ -44,21 +46,21 @@ type place struct {
 // spot is a slot in one epoch: what was ordered behind its end never executes.
 type spot struct {
 	epoch uint64
-	seq   pbft.Seq
+	seq   message.Seq
 }
 
 // ballot names what a correct replica votes on once.
 type ballot struct {
 	epoch  uint64
 	author uint16
-	kind   pbft.Kind
-	view   pbft.View
-	seq    pbft.Seq
+	kind   message.Kind
+	view   message.View
+	seq    message.Seq
 }
 
 func newChecker(w *World) checker {
 	return checker{w: w, tokens: map[string]int{}, places: map[string]place{}, committed: map[spot]wire.Digest{}, roots: map[spot]wire.Digest{}, votes: map[ballot][32]byte{},
-		views: map[pbft.View]bool{}, latest: make([]string, w.plan.keys), writes: make([][]written, w.plan.keys), marks: map[string]int{}, court: newCourt(w), early: newTentatives(w)}
+		views: map[message.View]bool{}, latest: make([]string, w.plan.keys), writes: make([][]written, w.plan.keys), marks: map[string]int{}, court: newCourt(w), early: newTentatives(w)}
 }
 
 // issue enters an operation into the history.
@@ -138,7 +140,7 @@ func (k *checker) event(n *node, e pbft.Event) {
 	switch e.Kind {
 	case pbft.EventIgnored:
 		w.mark("ignored: " + e.Reason.String())
-		if e.Reason == pbft.ReasonUnproven && e.Peer != pbft.FromClient && w.nodes[e.Peer].correct() {
+		if e.Reason == message.ReasonUnproven && e.Peer != pbft.FromClient && w.nodes[e.Peer].correct() {
 			w.violate(n, "I6", "would accuse the correct replica "+strconv.Itoa(e.Peer)+" of what its frames do not show")
 		}
 	case pbft.EventCommitted, pbft.EventReplayed:
@@ -175,34 +177,34 @@ func (k *checker) sent(n *node, f *wire.Frame) {
 	k.durable(n, f)
 	k.w.oversight.sent(n, f)
 	k.court.prosecute(f)
-	switch kind := pbft.Kind(f.Kind); kind {
-	case pbft.KindCommit:
+	switch kind := message.Kind(f.Kind); kind {
+	case message.KindCommit:
 		v := vote(f)
 		k.voted(n, f.Epoch, kind, v.View, v.Seq, v.Digest)
 		if !n.seen.certs[v] {
 			k.w.violate(n, "INV-21", "sent a commit without a durable certificate, slot "+strconv.Itoa(int(v.Seq)))
 		}
-	case pbft.KindPrePrepare, pbft.KindPrepare:
+	case message.KindPrePrepare, message.KindPrepare:
 		v := vote(f)
 		k.voted(n, f.Epoch, kind, v.View, v.Seq, v.Digest)
-		if v.Seq > n.seen.mark+k.w.plan.params.Window && (kind == pbft.KindPrepare || v.Seq > n.seen.fixed[f.Epoch]) {
+		if v.Seq > n.seen.mark+k.w.plan.params.Window && (kind == message.KindPrepare || v.Seq > n.seen.fixed[f.Epoch]) {
 			k.w.violate(n, "D3", "voted at "+strconv.Itoa(int(v.Seq))+", beyond D + W: D is "+strconv.Itoa(int(n.seen.mark)))
 		}
-	case pbft.KindCheckpoint:
+	case message.KindCheckpoint:
 		r := wire.NewReader(f.Body)
-		seq, d := pbft.Seq(r.U64()), wire.Digest(sha256.Sum256(f.Body))
+		seq, d := message.Seq(r.U64()), wire.Digest(sha256.Sum256(f.Body))
 		k.voted(n, f.Epoch, kind, 0, seq, d)
 		if have, ok := k.roots[spot{f.Epoch, seq}]; !ok {
 			k.roots[spot{f.Epoch, seq}] = d
 		} else if have != d {
 			k.w.violate(n, "I4", "two roots of the state after slot "+strconv.Itoa(int(seq)))
 		}
-	case pbft.KindViewChange, pbft.KindNewView:
+	case message.KindViewChange, message.KindNewView:
 		r := wire.NewReader(f.Body)
-		k.voted(n, f.Epoch, kind, pbft.View(r.U64()), 0, sha256.Sum256(f.Body))
-		if kind == pbft.KindNewView {
+		k.voted(n, f.Epoch, kind, message.View(r.U64()), 0, sha256.Sum256(f.Body))
+		if kind == message.KindNewView {
 			for _, v := range proposals(f) {
-				k.voted(n, f.Epoch, pbft.KindPrePrepare, v.View, v.Seq, v.Digest)
+				k.voted(n, f.Epoch, message.KindPrePrepare, v.View, v.Seq, v.Digest)
 			}
 		}
 	}
@@ -211,19 +213,19 @@ func (k *checker) sent(n *node, f *wire.Frame) {
 // durable checks that what docs/internals/protocol/durability.md wants durable before it
 // is sent is on this replica's disk (D2).
 func (k *checker) durable(n *node, f *wire.Frame) {
-	switch kind := pbft.Kind(f.Kind); kind {
-	case pbft.KindCheckpoint, pbft.KindViewChange, pbft.KindNewView:
+	switch kind := message.Kind(f.Kind); kind {
+	case message.KindCheckpoint, message.KindViewChange, message.KindNewView:
 		if !n.seen.signed[f.Digest()] {
 			k.w.violate(n, "D2", "sent a "+kind.String()+" that is not durable")
 		}
-	case pbft.KindPrePrepare, pbft.KindPrepare:
+	case message.KindPrePrepare, message.KindPrepare:
 		if v := vote(f); v.View > n.seen.view[f.Epoch] {
 			k.w.violate(n, "D2", "voted in view "+strconv.Itoa(int(v.View))+", whose new-view is not durable")
 		}
 	}
 }
 
-func (k *checker) voted(n *node, epoch uint64, kind pbft.Kind, v pbft.View, seq pbft.Seq, d wire.Digest) {
+func (k *checker) voted(n *node, epoch uint64, kind message.Kind, v message.View, seq message.Seq, d wire.Digest) {
 	b := ballot{epoch, uint16(n.id), kind, v, seq}
 	have, ok := k.votes[b]
 	if !ok {
@@ -235,11 +237,11 @@ func (k *checker) voted(n *node, epoch uint64, kind pbft.Kind, v pbft.View, seq 
 
 // completed checks an answer that a client believes: a correct replica gave
 // it, and the write stays where it is (I5).
-func (k *checker) completed(token int, done pbft.Completion) {
+func (k *checker) completed(token int, done session.Completion) {
 	o := &k.history[token]
 	o.done, o.outcome, o.ended, o.seq = true, done.Outcome, k.w.now, done.Seq
-	if done.Outcome != pbft.OutcomeDone {
-		if at, ok := k.places[string(o.op)]; ok && done.Outcome == pbft.OutcomeNotDone {
+	if done.Outcome != session.OutcomeDone {
+		if at, ok := k.places[string(o.op)]; ok && done.Outcome == session.OutcomeNotDone {
 			k.w.violate(nil, "I8", "operation "+strconv.Itoa(token)+" is said not to be done and executed at "+strconv.Itoa(int(at.seq)))
 		}
 		k.w.mark("outcome: " + []string{"done", "not done", "unknown"}[done.Outcome])
@@ -301,7 +303,7 @@ func (k *checker) finish() {
 		}
 	}
 	for i := range k.history {
-		if o := &k.history[i]; o.done && o.outcome == pbft.OutcomeDone && uint64(o.seq) > top {
+		if o := &k.history[i]; o.done && o.outcome == session.OutcomeDone && uint64(o.seq) > top {
 			w.violate(nil, "I5", "acknowledged operation "+strconv.Itoa(i)+" at slot "+strconv.Itoa(int(o.seq))+" is lost")
 		}
 	}

@@ -5,21 +5,22 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
-// client is one closed-loop client around a real pbft.Client.
+// client is one closed-loop client around a real session.Client.
 type client struct {
 	w       *World
 	id      int
 	signer  auth.Signer
-	core    *pbft.Client
-	session pbft.SessionID
-	eff     pbft.ClientEffects
+	core    *session.Client
+	session message.SessionID
+	eff     session.ClientEffects
 	life    uint32 // counts sessions
 	ticking bool
 	open    []int    // operations under way, by index in the history
@@ -51,11 +52,11 @@ type operation struct {
 	op      []byte
 	begun   micros
 	ended   micros
-	outcome pbft.Outcome
+	outcome session.Outcome
 	done    bool
 	found   string // what get, put and a failed swap saw
 	swapped bool
-	seq     pbft.Seq
+	seq     message.Seq
 
 	exact     bool  // a read, if not ordered: at one revision
 	unordered bool  // it was not ordered
@@ -73,17 +74,17 @@ func newClient(w *World, id int) *client {
 
 func (c *client) key() auth.PublicKey { return c.signer.Public() }
 
-func (c *client) ticks() pbft.Ticks { return pbft.Ticks(c.w.now/tick) + 1 }
+func (c *client) ticks() message.Ticks { return message.Ticks(c.w.now/tick) + 1 }
 
 // start opens a session; what an earlier life left behind is unknown.
 func (c *client) start() {
 	c.life++
 	c.open, c.ticking = nil, false
-	var id pbft.SessionID
+	var id message.SessionID
 	binary.BigEndian.PutUint64(id[:], uint64(epochMillis+c.w.now/millisecond))
 	binary.BigEndian.PutUint64(id[8:], uint64(c.life)<<32|uint64(c.c.Choose(1<<30)))
 	c.session = id
-	c.core = pbft.NewClient(c.w.eras[len(c.w.eras)-1].cfg, pbft.ClientDefaults(), c.signer, keyspace, id)
+	c.core = session.NewClient(c.w.eras[len(c.w.eras)-1].cfg, session.ClientDefaults(), c.signer, keyspace, id)
 	if !protocol.Has(c.w.plan.protocol, protocol.FlowControl) {
 		c.core.DisableBackoff()
 	}
@@ -100,7 +101,7 @@ func (c *client) start() {
 }
 
 // settle runs the core once and carries out what follows.
-func (c *client) settle(clock func(pbft.Ticks, *pbft.ClientEffects)) {
+func (c *client) settle(clock func(message.Ticks, *session.ClientEffects)) {
 	clock(c.ticks(), &c.eff)
 	c.apply()
 }
@@ -186,7 +187,7 @@ func (c *client) begin() {
 	if w.o.load != nil {
 		deadline = c.ticks() + w.o.load.timeout
 	} else if w.phase == chaos && c.c.Choose(8) >= w.plan.patient {
-		deadline = c.ticks() + pbft.Ticks(c.c.Scale(5, 400))
+		deadline = c.ticks() + message.Ticks(c.c.Scale(5, 400))
 	}
 	c.submit(token, &o, deadline)
 	w.check.issue(o)
@@ -235,7 +236,7 @@ func (w *World) drawLease(unique int64, c *Chooser) kv.Op {
 }
 
 // complete files the outcome of an operation and thinks about the next.
-func (c *client) complete(done pbft.Completion) {
+func (c *client) complete(done session.Completion) {
 	token := int(done.Token) - 1
 	if at := slices.Index(c.open, token); at >= 0 {
 		c.open = slices.Delete(c.open, at, at+1)

@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/groupclock"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // wrongClocks names the fault in Options.Faults at which the clocks of any number of nodes jump or drift.
@@ -82,7 +83,7 @@ func (n *node) setClockBy(member *node) {
 // The fault ends at the latest after clockBound.
 func (n *node) extendWrongClocks(e pbft.Event) {
 	w := n.w
-	rejected := e.Kind == pbft.EventIgnored && e.Reason == pbft.ReasonTime
+	rejected := e.Kind == pbft.EventIgnored && e.Reason == message.ReasonTime
 	switch {
 	case !rejected || n.absent != "" || !w.plan.disturbsClocks() || !n.correct() || !w.nodes[e.Peer].correct():
 	case w.phase > chaos && w.now > w.clocksDue:

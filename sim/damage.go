@@ -6,7 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // damagedStores names the fault in Options.Faults at which all replicas lose power, and each finds

@@ -3,8 +3,8 @@ package sim
 import (
 	"errors"
 
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // Disks that fail and disks that lie.

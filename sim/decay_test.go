@@ -5,7 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // TestDamageIsNoSync: a sync that was to fail when the replica ended does not hinder what

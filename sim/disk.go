@@ -1,9 +1,9 @@
 package sim
 
 import (
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // disk is a node's log as its host sees it: records wait in memory until a
@@ -20,27 +20,27 @@ type disk struct {
 // memory is what the checkers know of one disk: which certificates it holds
 // for sure, and the highest slot that it speaks of (INV-21, D1, D3).
 type memory struct {
-	certs  map[pbft.Vote]bool
-	mark   pbft.Seq             // D
-	fixed  map[uint64]pbft.Seq  // by epoch: highest slot of an own NewView
-	view   map[uint64]pbft.View // by epoch: highest view whose NewView it holds
-	signed map[wire.Digest]bool // own checkpoints, view-changes and NewViews
-	young  []saying             // not durable yet, by position
+	certs  map[message.Vote]bool
+	mark   message.Seq             // D
+	fixed  map[uint64]message.Seq  // by epoch: highest slot of an own NewView
+	view   map[uint64]message.View // by epoch: highest view whose NewView it holds
+	signed map[wire.Digest]bool    // own checkpoints, view-changes and NewViews
+	young  []saying                // not durable yet, by position
 }
 
 // saying is what one record says.
 type saying struct {
 	position uint64
-	mark     pbft.Seq
-	fixed    pbft.Seq
-	view     pbft.View
+	mark     message.Seq
+	fixed    message.Seq
+	view     message.View
 	signed   []wire.Digest // among them those of others in a certificate
-	cert     pbft.Vote     // Seq 0: none
+	cert     message.Vote  // Seq 0: none
 	epoch    uint64
 }
 
 func newMemory() *memory {
-	return &memory{certs: map[pbft.Vote]bool{}, signed: map[wire.Digest]bool{}, fixed: map[uint64]pbft.Seq{}, view: map[uint64]pbft.View{}}
+	return &memory{certs: map[message.Vote]bool{}, signed: map[wire.Digest]bool{}, fixed: map[uint64]message.Seq{}, view: map[uint64]message.View{}}
 }
 
 // Append implements host.Log.
@@ -119,7 +119,7 @@ func read(record []byte) (s saying, ok bool) {
 	case recNewView:
 		if f, err := wire.Decode(r.Bytes(wire.MaxFrame)); err == nil {
 			body := wire.NewReader(f.Body)
-			s.view, s.signed = pbft.View(body.U64()), []wire.Digest{f.Digest()}
+			s.view, s.signed = message.View(body.U64()), []wire.Digest{f.Digest()}
 			for _, v := range proposals(f) {
 				s.fixed = max(s.fixed, v.Seq)
 			}
@@ -136,40 +136,40 @@ func read(record []byte) (s saying, ok bool) {
 		}
 	case recEpoch:
 		r.U64()
-		s.mark = pbft.Seq(r.U64())
+		s.mark = message.Seq(r.U64())
 	case recExecuted, recMark:
-		s.mark = pbft.Seq(r.U64())
+		s.mark = message.Seq(r.U64())
 	default:
 		return s, false
 	}
 	return s, r.Err() == nil
 }
 
-func voteOf(raw []byte) pbft.Vote {
+func voteOf(raw []byte) message.Vote {
 	f, err := wire.Decode(raw)
 	if err != nil {
-		return pbft.Vote{}
+		return message.Vote{}
 	}
 	return vote(f)
 }
 
 // vote reads the body of a pre-prepare, prepare or commit.
-func vote(f *wire.Frame) pbft.Vote {
+func vote(f *wire.Frame) message.Vote {
 	r := wire.NewReader(f.Body)
-	return pbft.Vote{View: pbft.View(r.U64()), Seq: pbft.Seq(r.U64()), Digest: r.Digest()}
+	return message.Vote{View: message.View(r.U64()), Seq: message.Seq(r.U64()), Digest: r.Digest()}
 }
 
-func checkpointOf(raw []byte) (pbft.Seq, wire.Digest) {
+func checkpointOf(raw []byte) (message.Seq, wire.Digest) {
 	f, err := wire.Decode(raw)
 	if err != nil {
 		return 0, wire.Digest{}
 	}
 	r := wire.NewReader(f.Body)
-	return pbft.Seq(r.U64()), f.Digest()
+	return message.Seq(r.U64()), f.Digest()
 }
 
 // proposals reads the pre-prepares that a NewView contains.
-func proposals(f *wire.Frame) (out []pbft.Vote) {
+func proposals(f *wire.Frame) (out []message.Vote) {
 	r := wire.NewReader(f.Body)
 	r.U64()
 	r.Raw(34 * int(r.U16()))

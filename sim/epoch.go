@@ -4,12 +4,13 @@ import (
 	"encoding/binary"
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // A replica is replaced by a newcomer with a new key and an empty disk, which
@@ -17,7 +18,7 @@ import (
 
 // era is an epoch of the run.
 type era struct {
-	cfg  *pbft.Config
+	cfg  *message.Config
 	conf *placement.Configuration
 }
 
@@ -30,7 +31,7 @@ type renewal struct {
 }
 
 // config is what was agreed on in an epoch; nil if the run never got there.
-func (w *World) config(epoch uint64) *pbft.Config {
+func (w *World) config(epoch uint64) *message.Config {
 	if at := epoch - w.cfg.Epoch; at < uint64(len(w.eras)) {
 		return w.eras[at].cfg
 	}
@@ -38,7 +39,7 @@ func (w *World) config(epoch uint64) *pbft.Config {
 }
 
 // of is the configuration in which a frame is valid.
-func (w *World) of(f *wire.Frame) *pbft.Config {
+func (w *World) of(f *wire.Frame) *message.Config {
 	if c := w.config(f.Epoch); c != nil {
 		return c
 	}
@@ -46,13 +47,13 @@ func (w *World) of(f *wire.Frame) *pbft.Config {
 }
 
 // entered is enter for a bare host.
-func (n *node) entered(cfg *pbft.Config, conf *placement.Configuration) {
+func (n *node) entered(cfg *message.Config, conf *placement.Configuration) {
 	n.enter(cfg, conf, sender{n})
 }
 
 // enter hears from a host that it is in an epoch: one and the same for all [I11].
 // honest is where a correct replica sends in it.
-func (n *node) enter(cfg *pbft.Config, conf *placement.Configuration, honest host.Outbox) {
+func (n *node) enter(cfg *message.Config, conf *placement.Configuration, honest host.Outbox) {
 	w := n.w
 	n.epoch = cfg.Epoch
 	if n.saboteur != nil {
@@ -109,9 +110,9 @@ func (w *World) renew(c *Chooser, n *node) {
 	} else {
 		op = placement.Sign(w.cfg.Cluster, last.conf.Replace(n.id, placement.Node{Key: r.signer.Public()}), w.operator, nil)
 	}
-	q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
+	q := message.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(epochMillis+w.now/millisecond))
-	r.frame = pbft.NewRequest(w.cfg, w.operator, q, [][]byte{op}).Frame()
+	r.frame = message.NewRequest(w.cfg, w.operator, q, [][]byte{op}).Frame()
 	w.check.court.noted(r.frame)
 	w.renewal = r
 	w.press(r, c)

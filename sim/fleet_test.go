@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // runFleet runs hosts that share one key, and requires the checkers to find nothing.
@@ -22,7 +22,7 @@ func runFleet(t *testing.T, f fleet, hosts, millis int, o Options) *World {
 
 func (w *World) failedCalls() int {
 	count, _ := w.outcomes(0)
-	return count[pbft.OutcomeNotDone] + count[pbft.OutcomeUnknown]
+	return count[session.OutcomeNotDone] + count[session.OutcomeUnknown]
 }
 
 func TestFleetKeepsItsSessionsAndSharesSlots(t *testing.T) {
@@ -61,7 +61,7 @@ func TestFleetWithTooManySessionsExecutesNothingTwice(t *testing.T) {
 		Options{Byzantine: "none", Faults: []string{"client restarts", "old messages again"}})
 	served := map[[2]int]bool{}
 	for _, o := range w.check.history {
-		if o.done && o.outcome == pbft.OutcomeDone {
+		if o.done && o.outcome == session.OutcomeDone {
 			served[[2]int{o.client, int(o.begun / (65 * second))}] = true
 		}
 	}

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // fullNode is a multihost.Node, as package node runs it, in a cluster whose only
@@ -19,13 +19,13 @@ import (
 type fullNode struct {
 	*multihost.Node
 	n       *node
-	version uint64     // of the directory after the last round
-	alarm   pbft.Ticks // when the next round is needed; 0: it is not
-	checkAt pbft.Ticks // when the alarm is looked at next; 0: never
+	version uint64        // of the directory after the last round
+	alarm   message.Ticks // when the next round is needed; 0: it is not
+	checkAt message.Ticks // when the alarm is looked at next; 0: never
 
-	openedAt pbft.Ticks // of its first round
-	lead     int64      // of its replica's time over the simulator's in the last round, in milliseconds
-	timed    bool       // lead is known
+	openedAt message.Ticks // of its first round
+	lead     int64         // of its replica's time over the simulator's in the last round, in milliseconds
+	timed    bool          // lead is known
 }
 
 // openFullNode starts n on its log. own are the records of its host.
@@ -55,7 +55,7 @@ func openFullNode(n *node, rec host.Recovery) (p process, own [][]byte, err erro
 	return &fullNode{Node: core, n: n, version: dir.Version}, groups[0].Records, nil
 }
 
-func (m *fullNode) begin(now pbft.Ticks, wall int64) {
+func (m *fullNode) begin(now message.Ticks, wall int64) {
 	m.openedAt = cmp.Or(m.openedAt, now)
 	m.Begin(now, wall, false)
 }
@@ -115,14 +115,14 @@ func (m *fullNode) schedule() {
 }
 
 // sleepsUntilLateSweep is awaitsLateSweep by the group's time, which may gain 1% while the node sleeps.
-func (m *fullNode) sleepsUntilLateSweep(after pbft.Ticks) bool {
+func (m *fullNode) sleepsUntilLateSweep(after message.Ticks) bool {
 	r, sleep := m.Replica(0), int64(after)*int64(tick/millisecond)
 	return r != nil && m.n.awaitsLateSweep(r.Now()+sleep+sleep/99)
 }
 
 // alarmCheck is the longest time for which an alarm is queued. Events cannot be cancelled,
 // and a distant one that is no longer needed would look like a group that is not silent.
-const alarmCheck = pbft.Ticks(5 * second / tick)
+const alarmCheck = message.Ticks(5 * second / tick)
 
 func (m *fullNode) awaitAlarm() {
 	n := m.n
@@ -162,7 +162,7 @@ func (d driver) Reply(to auth.PublicKey, f *wire.Frame) {
 var errOtherGroup = errors.New("the node was placed in a second group")
 
 // Open implements multihost.Driver.
-func (d driver) Open(first *pbft.Config) (multihost.Resources, error) {
+func (d driver) Open(first *message.Config) (multihost.Resources, error) {
 	if first.Group != 0 {
 		return nil, errOtherGroup
 	}
@@ -188,7 +188,7 @@ func (d driver) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 }
 
 // Enter implements multihost.Resources.
-func (d driver) Enter(cfg *pbft.Config, members *placement.Configuration, out host.Outbox) host.Outbox {
+func (d driver) Enter(cfg *message.Config, members *placement.Configuration, out host.Outbox) host.Outbox {
 	if d.n.enter(cfg, members, out); d.n.misbehaves() {
 		return d.n.front
 	}

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // hostileKeyspace is the only keyspace that the hostile client may write.
@@ -31,7 +31,7 @@ type hostileClient struct {
 	readOnly auth.Signer   // may read every keyspace
 	stranger auth.Signer   // is not in the policy
 
-	session pbft.SessionID
+	session message.SessionID
 	number  uint64
 	seen    ring // requests of any client
 
@@ -42,7 +42,7 @@ type hostileClient struct {
 // requestID names what may execute at most once.
 type requestID struct {
 	client  auth.PublicKey
-	session pbft.SessionID
+	session message.SessionID
 	number  uint64
 }
 
@@ -96,28 +96,28 @@ func (h *hostileClient) attackLater() {
 }
 
 // config is the newest that a correct replica has entered.
-func (h *hostileClient) config() *pbft.Config { return h.w.eras[len(h.w.eras)-1].cfg }
+func (h *hostileClient) config() *message.Config { return h.w.eras[len(h.w.eras)-1].cfg }
 
 // next returns a request with a new number, now and then in a new session.
-func (h *hostileClient) next(c *Chooser, keyspace []byte) pbft.Request {
+func (h *hostileClient) next(c *Chooser, keyspace []byte) message.Request {
 	if h.number == 0 || c.Chance(1, 16) {
 		binary.BigEndian.PutUint64(h.session[:], uint64(epochMillis+h.w.now/millisecond))
 		h.number = 0
 	}
 	h.number++
-	return pbft.Request{Keyspace: keyspace, Session: h.session, Number: h.number, Acked: h.number - min(h.number, uint64(c.Between(1, 8)))}
+	return message.Request{Keyspace: keyspace, Session: h.session, Number: h.number, Acked: h.number - min(h.number, uint64(c.Between(1, 8)))}
 }
 
 // sign returns the frame of a request with one operation.
-func (h *hostileClient) sign(s auth.Signer, q pbft.Request, op []byte) *wire.Frame {
-	f := pbft.NewRequest(h.w.cfg, s, q, [][]byte{op}).Frame()
+func (h *hostileClient) sign(s auth.Signer, q message.Request, op []byte) *wire.Frame {
+	f := message.NewRequest(h.w.cfg, s, q, [][]byte{op}).Frame()
 	h.w.check.court.noted(f)
 	h.seen.add(f)
 	return f
 }
 
 // put returns the frame of a request that writes a value of its own.
-func (h *hostileClient) put(s auth.Signer, q pbft.Request) *wire.Frame {
+func (h *hostileClient) put(s auth.Signer, q message.Request) *wire.Frame {
 	op := kv.Put{Key: []byte("key 0"), Value: []byte("hostile " + strconv.Itoa(len(h.issued)))}.Encode()
 	h.issued[string(op)] = requestID{s.Public(), q.Session, q.Number}
 	return h.sign(s, q, op)
@@ -164,14 +164,14 @@ func (h *hostileClient) checkAnswer(n *node, key auth.PublicKey, f *wire.Frame) 
 	if key != h.stranger.Public() && !slices.ContainsFunc(h.confined, func(s auth.Signer) bool { return s.Public() == key }) {
 		return
 	}
-	kind := pbft.Kind(f.Kind)
-	leak := kind == pbft.KindStateBlob || kind == pbft.KindNews
+	kind := message.Kind(f.Kind)
+	leak := kind == message.KindStateBlob || kind == message.KindNews
 	if p, err := control.Decode(h.w.cfg.Cluster, f); err == nil {
 		proof, ok := p.Body.(*control.Proof)
 		leak = ok && (proof.Status == control.Proven || proof.Newest != 0)
-	} else if m, err := pbft.Decode(h.w.of(f), f); err == nil {
+	} else if m, err := message.Decode(h.w.of(f), f); err == nil {
 		if a, ok := m.ReadAnswer(); ok {
-			leak = slices.ContainsFunc(a.Items, func(x pbft.ReadItem) bool { return x.Kind == pbft.ReadRows || x.Version != 0 })
+			leak = slices.ContainsFunc(a.Items, func(x message.ReadItem) bool { return x.Kind == message.ReadRows || x.Version != 0 })
 		}
 	}
 	if leak {

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // TestLeaseEndsByItself: nobody asks for anything, and a key goes with its lease when
@@ -37,10 +37,10 @@ func TestLeaseEndsByItself(t *testing.T) {
 				} else if s.now == granted+ttl*100-1 && messages != 0 {
 					t.Fatalf("I10: %d messages while nothing is due", messages)
 				}
-				s.pass(func(from, to int, _ pbft.Kind) bool {
+				s.pass(func(from, to int, _ message.Kind) bool {
 					return slices.Contains(c.live, from) && slices.Contains(c.live, to)
 				})
-				if s.now > granted+ttl*100+pbft.Ticks(c.late) {
+				if s.now > granted+ttl*100+message.Ticks(c.late) {
 					t.Fatal("I9: the lease lives on")
 				}
 			}

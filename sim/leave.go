@@ -1,6 +1,6 @@
 package sim
 
-import "github.com/tagma-db/tagma/storage"
+import "github.com/tagma-db/tagma/internal/state/storage"
 
 // The ways in which a process ends.
 

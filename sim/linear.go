@@ -7,7 +7,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // maxSteps bounds the search of one key's history, which takes time exponential
@@ -29,7 +29,7 @@ func (k *checker) linearizable() {
 	seen := map[string]bool{}
 	for i := len(k.history) - 1; i >= 0; i-- { // an expected value is older than the swap
 		o := &k.history[i]
-		if o.done && o.outcome == pbft.OutcomeDone {
+		if o.done && o.outcome == session.OutcomeDone {
 			seen[o.found] = true
 			seen[o.expect] = seen[o.expect] || o.swapped
 		} else if seen[o.value] {
@@ -48,12 +48,12 @@ func (k *checker) linearizable() {
 			continue
 		}
 		op := porcupine.Operation{ClientId: i, Input: o, Call: o.begun, Output: o, Return: o.ended}
-		if !o.done || o.outcome == pbft.OutcomeUnknown {
+		if !o.done || o.outcome == session.OutcomeUnknown {
 			if o.kind == opGet || !seen[o.value] {
 				continue // nobody can tell whether it happened
 			}
 			op.Return = forever
-		} else if o.outcome == pbft.OutcomeNotDone {
+		} else if o.outcome == session.OutcomeNotDone {
 			continue
 		}
 		byKey[o.key] = append(byKey[o.key], op)
@@ -80,7 +80,7 @@ func (k *checker) linearizable() {
 func (k *checker) witness() {
 	var done []*operation
 	for i := range k.history {
-		if o := &k.history[i]; o.done && !o.unordered && o.outcome == pbft.OutcomeDone {
+		if o := &k.history[i]; o.done && !o.unordered && o.outcome == session.OutcomeDone {
 			done = append(done, o)
 		}
 	}
@@ -100,7 +100,7 @@ var register = porcupine.Model{
 	Init: func() any { return "" },
 	Step: func(state, input, _ any) (bool, any) {
 		o, now := input.(*operation), state.(string)
-		known := o.done && o.outcome == pbft.OutcomeDone
+		known := o.done && o.outcome == session.OutcomeDone
 		switch o.kind {
 		case opGet:
 			return o.found == now, now

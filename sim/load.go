@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // load replaces a run's workload by puts of one size, with the default parameters, on
@@ -15,10 +16,10 @@ import (
 type load struct {
 	mbit       int
 	valueBytes int
-	callers    int         // of each client, which do not pause
-	timeout    pbft.Ticks  // of a call
-	fleet      *fleet      // nil: the callers put
-	stores     *slowStores // nil: checkpoints are quick
+	callers    int           // of each client, which do not pause
+	timeout    message.Ticks // of a call
+	fleet      *fleet        // nil: the callers put
+	stores     *slowStores   // nil: checkpoints are quick
 
 	usefulBytes int64 // of the operations that were done
 }
@@ -33,7 +34,7 @@ func (w *World) hasFleet() bool { return w.o.load != nil && w.o.load.fleet != ni
 
 // gets reports whether a frame for a key reaches a client. Nodes send a reply only to the host that asked.
 func (c *client) gets(key auth.PublicKey, f *wire.Frame) bool {
-	return c.key() == key && (!c.w.hasFleet() || pbft.ThreadOf(f) == pbft.Thread(c.session))
+	return c.key() == key && (!c.w.hasFleet() || message.ThreadOf(f) == message.Thread(c.session))
 }
 
 const (
@@ -44,7 +45,7 @@ const (
 )
 
 func (l *load) shape(p *plan) {
-	p.params, p.depth, p.think, p.skew = pbft.Defaults(), l.callers, 0, 0
+	p.params, p.depth, p.think, p.skew = message.Defaults(), l.callers, 0, 0
 	p.room, p.segment, p.journal = 64<<20, 16<<20, 64<<20
 	if l.stores != nil {
 		l.stores.shape(p)
@@ -78,7 +79,7 @@ func (w *World) checkLoad() {
 		sent += h.Sent
 	}
 	for _, o := range w.check.history {
-		if o.done && o.outcome == pbft.OutcomeDone {
+		if o.done && o.outcome == session.OutcomeDone {
 			l.usefulBytes += int64(len(o.op))
 			allowed += int64(len(o.op)*w.plan.n*trafficPercent/100 + trafficPerOp)
 		}

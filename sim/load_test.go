@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func loaded(l *load, clients, millis int, o Options) *World {
@@ -16,10 +16,10 @@ func loaded(l *load, clients, millis int, o Options) *World {
 }
 
 // outcomes counts the calls by how they ended, and the bytes of those done in the given time.
-func (w *World) outcomes(within micros) (count map[pbft.Outcome]int, bytes int) {
-	count = map[pbft.Outcome]int{}
+func (w *World) outcomes(within micros) (count map[session.Outcome]int, bytes int) {
+	count = map[session.Outcome]int{}
 	for _, o := range w.check.history {
-		if count[o.outcome]++; o.outcome == pbft.OutcomeDone && o.ended <= within {
+		if count[o.outcome]++; o.outcome == session.OutcomeDone && o.ended <= within {
 			bytes += len(o.op)
 		}
 	}
@@ -51,7 +51,7 @@ func TestOverloadSlowsDownAndNothingElse(t *testing.T) {
 			if w.result.Violation != "" {
 				t.Error(w.result.Violation)
 			}
-			if count[pbft.OutcomeUnknown] > 0 || c.fits == (count[pbft.OutcomeNotDone] > 0) {
+			if count[session.OutcomeUnknown] > 0 || c.fits == (count[session.OutcomeNotDone] > 0) {
 				t.Errorf("the calls ended as %v", count)
 			}
 			if share < 60 {

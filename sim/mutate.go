@@ -3,14 +3,14 @@ package sim
 import (
 	"encoding/binary"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // behaviour makes the outbox of a Byzantine node.
-func (w *World) behaviour(n *node, cfg *pbft.Config, next host.Outbox) (host.Outbox, error) {
+func (w *World) behaviour(n *node, cfg *message.Config, next host.Outbox) (host.Outbox, error) {
 	a := adversary{cfg: cfg, self: n.id, signer: w.signers[n.id], next: next}
 	switch n.kind {
 	case kindUnscripted:
@@ -20,10 +20,10 @@ func (w *World) behaviour(n *node, cfg *pbft.Config, next host.Outbox) (host.Out
 	case "replay":
 		return &replayer{adversary: a, whim: n.whim}, nil
 	case "stale":
-		return &stale{adversary: a, c: n.whim.c, seen: map[string][]pbft.ReadItem{}}, nil
+		return &stale{adversary: a, c: n.whim.c, seen: map[string][]message.ReadItem{}}, nil
 	}
 	boot := n.boot
-	return Behaviour(n.kind, cfg, n.id, w.signers[n.id], next, func(ticks pbft.Ticks, do func()) {
+	return Behaviour(n.kind, cfg, n.id, w.signers[n.id], next, func(ticks message.Ticks, do func()) {
 		w.call(micros(ticks)*tick, func() {
 			if n.up && n.boot == boot {
 				do()
@@ -116,7 +116,7 @@ func (a *mutator) ToReplica(id int, f *wire.Frame) {
 func (a *mutator) fable(c *Chooser, f *wire.Frame) *wire.Frame {
 	n := len(a.cfg.Members)
 	var w wire.Writer
-	v := pbft.View(c.Choose(40))
+	v := message.View(c.Choose(40))
 	for a.cfg.Primary(v) != a.self || v == 0 {
 		v++
 	}
@@ -131,7 +131,7 @@ func (a *mutator) fable(c *Chooser, f *wire.Frame) *wire.Frame {
 	}
 	w.U16(0)
 	h := f.Header
-	h.Kind, h.Author = uint8(pbft.KindNewView), uint16(a.self)
+	h.Kind, h.Author = uint8(message.KindNewView), uint16(a.self)
 	return wire.EncodeSigned(h, w.B, a.signer.Sign)
 }
 
@@ -150,8 +150,8 @@ func (a *mutator) change(c *Chooser, f *wire.Frame) *wire.Frame {
 		return f
 	}
 	body := append([]byte(nil), f.Body...)
-	switch pbft.Kind(f.Kind) {
-	case pbft.KindPrePrepare, pbft.KindPrepare, pbft.KindCommit:
+	switch message.Kind(f.Kind) {
+	case message.KindPrePrepare, message.KindPrepare, message.KindCommit:
 		switch c.Choose(3) {
 		case 0:
 			shift(body[voteView:], c)
@@ -160,21 +160,21 @@ func (a *mutator) change(c *Chooser, f *wire.Frame) *wire.Frame {
 		default:
 			a.digest(c, body[voteDigest:])
 		}
-	case pbft.KindCheckpoint:
+	case message.KindCheckpoint:
 		if c.Choose(2) == 0 {
 			shift(body, c)
 		} else {
 			a.digest(c, body[checkpointRoot:checkpointRoot+32])
 		}
-	case pbft.KindViewChange:
+	case message.KindViewChange:
 		if c.Choose(2) == 0 {
 			shift(body, c)
 		} else {
 			body = forget(body, c)
 		}
-	case pbft.KindNewView:
+	case message.KindNewView:
 		body = a.renew(c, body)
-	case pbft.KindStatus:
+	case message.KindStatus:
 		if len(body) > 100 && c.Choose(2) == 0 { // the null batch was executed last
 			clear(body[len(body)-32:])
 			break
@@ -206,9 +206,9 @@ func (a *mutator) digest(c *Chooser, b []byte) {
 		b[c.Choose(len(b))] ^= 0x5a
 	default:
 		for _, f := range a.old.frames {
-			if pbft.Kind(f.Kind) == pbft.KindBatch || a.own(f, pbft.KindPrePrepare) {
+			if message.Kind(f.Kind) == message.KindBatch || a.own(f, message.KindPrePrepare) {
 				d := f.Digest()
-				if a.own(f, pbft.KindPrePrepare) {
+				if a.own(f, message.KindPrePrepare) {
 					d = vote(f).Digest
 				}
 				copy(b, d[:])

@@ -1,10 +1,10 @@
 package sim
 
 import (
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // network is the directed links between nodes, by slot.
@@ -253,11 +253,11 @@ func (w *World) ask(c *client, to int, f *wire.Frame) {
 	}
 	w.check.court.noted(f)
 	w.overhear(f)
-	if w.hostile != nil && pbft.Kind(f.Kind) == pbft.KindRequest {
+	if w.hostile != nil && message.Kind(f.Kind) == message.KindRequest {
 		w.hostile.seen.add(f)
 	}
 	for _, n := range w.nodes {
-		if to != pbft.ToAll && to != n.id || w.phase == chaos && w.plan.drop > 0 && c.mail.Chance(w.plan.drop, 10_000) {
+		if to != message.ToAll && to != n.id || w.phase == chaos && w.plan.drop > 0 && c.mail.Chance(w.plan.drop, 10_000) {
 			continue
 		}
 		w.cross(w.hostOf(c), n.slot, micros(w.plan.delay+c.mail.Choose(w.plan.jitter)), event{kind: evAsked, to: int32(n.slot), from: int32(c.id), frame: f})

@@ -5,16 +5,17 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/sim/internal/unscripted"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // node is one process that hosts one replica: a real host on a modelled disk
@@ -35,15 +36,15 @@ type node struct {
 	host    *host.Host        // of the process; nil until a newcomer has its seat
 	machine machine.Machine
 	seen    *memory
-	book    []*pbft.Evidence // what it recorded, in every life
-	whim    *whim            // when it strikes, if it is Byzantine
-	rounds  int              // ever
-	old     picture          // what its disk held at its last damage
+	book    []*message.Evidence // what it recorded, in every life
+	whim    *whim               // when it strikes, if it is Byzantine
+	rounds  int                 // ever
+	old     picture             // what its disk held at its last damage
 
-	corruption corruption  // since its last start
-	improviser *improviser // nil unless it is an unscripted liar
-	suspect    int         // bytes from faulty replicas since its memory was last walked
-	excessAt   pbft.Ticks  // when that walk found too much; 0: it did not
+	corruption corruption    // since its last start
+	improviser *improviser   // nil unless it is an unscripted liar
+	suspect    int           // bytes from faulty replicas since its memory was last walked
+	excessAt   message.Ticks // when that walk found too much; 0: it did not
 
 	saboteur *unscripted.Saboteur // nil unless it is a selective liar
 
@@ -51,9 +52,9 @@ type node struct {
 	suspension  suspension            // of its host
 
 	epoch    uint64
-	front    host.Outbox     // where it sends, if it is Byzantine
-	chain    []*pbft.Closing // of a newcomer: what led to its first epoch
-	replaced bool            // a newcomer is about to take its place
+	front    host.Outbox        // where it sends, if it is Byzantine
+	chain    []*message.Closing // of a newcomer: what led to its first epoch
+	replaced bool               // a newcomer is about to take its place
 
 	absent    absence
 	up        bool
@@ -71,12 +72,12 @@ type node struct {
 	offset    int64
 	rate      int64 // of its clock, millionths
 	at        uint64
-	nth       int      // operation within the slot being executed
-	digest    digester // of the writes since the last commit
-	sum       [32]byte // scratch for it
-	partial   bool     // a state is being installed
-	installed pbft.Seq // slot of the last that was
-	queue     []job    // what its host wants done beside it
+	nth       int         // operation within the slot being executed
+	digest    digester    // of the writes since the last commit
+	sum       [32]byte    // scratch for it
+	partial   bool        // a state is being installed
+	installed message.Seq // slot of the last that was
+	queue     []job       // what its host wants done beside it
 }
 
 // arrival is a frame that waits to be looked at.
@@ -97,7 +98,7 @@ func (n *node) key() auth.PublicKey { return n.w.signers[n.id].Public() }
 // local is the node's own time.
 func (n *node) local() micros { return n.w.now/1_000_000*n.rate + n.w.now%1_000_000*n.rate/1_000_000 }
 
-func (n *node) ticks() pbft.Ticks { return pbft.Ticks(n.monotonic()/tick) + 1 }
+func (n *node) ticks() message.Ticks { return message.Ticks(n.monotonic()/tick) + 1 }
 
 func (n *node) wall() int64 { return epochMillis + n.local()/millisecond + n.offset }
 
@@ -224,8 +225,8 @@ func (n *node) after() {
 	if n.dark {
 		return
 	}
-	if why := n.process.Halted(); why != pbft.ReasonNone {
-		if n.correct() && !(n.replaced && why == pbft.ReasonReplaced) {
+	if why := n.process.Halted(); why != message.ReasonNone {
+		if n.correct() && !(n.replaced && why == message.ReasonReplaced) {
 			n.w.violate(n, "halt", "a correct replica halted: "+why.String())
 		}
 		n.w.mark("halted: " + why.String())
@@ -434,8 +435,8 @@ func (n *node) event(e pbft.Event) {
 	n.w.oversight.event(n, e)
 }
 
-func (n *node) recorded(e *pbft.Evidence, dropped []wire.Digest) {
-	n.book = append(slices.DeleteFunc(n.book, func(x *pbft.Evidence) bool { return slices.Contains(dropped, x.ID()) }), e)
+func (n *node) recorded(e *message.Evidence, dropped []wire.Digest) {
+	n.book = append(slices.DeleteFunc(n.book, func(x *message.Evidence) bool { return slices.Contains(dropped, x.ID()) }), e)
 	n.w.check.court.record(n, e)
 }
 

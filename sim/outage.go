@@ -1,6 +1,6 @@
 package sim
 
-import "github.com/tagma-db/tagma/storage"
+import "github.com/tagma-db/tagma/internal/state/storage"
 
 // Outage is a power loss at a chosen point of a run: before the Point-th change of
 // the disk or message of a replica, counted from 1 over all its lives. With 0

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // workloads are what a group does while its power fails: with these faults, the

@@ -6,11 +6,12 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/holdings"
 	"github.com/tagma-db/tagma/sim/internal/tenure"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -134,9 +135,9 @@ func (o *oversight) untimely() tenure.Excuse {
 }
 
 // saturated reports whether excuseSaturation covers a view that was left for this reason.
-func (o *oversight) saturated(why pbft.Reason) bool {
+func (o *oversight) saturated(why message.Reason) bool {
 	p := &o.w.plan
-	if why != pbft.ReasonSlow || protocol.Has(p.protocol, protocol.FlowControl) {
+	if why != message.ReasonSlow || protocol.Has(p.protocol, protocol.FlowControl) {
 		return false
 	}
 	return p.clients*p.depth > 2*int(p.params.Window)*p.params.BatchCount
@@ -181,7 +182,7 @@ func (o *oversight) event(n *node, e pbft.Event) {
 	if e.Kind == pbft.EventCommitted {
 		watch.Committed(e.Seq)
 	}
-	violation, excuse := watch.Event(pbft.Ticks(o.w.now/tick), n.id, e)
+	violation, excuse := watch.Event(message.Ticks(o.w.now/tick), n.id, e)
 	switch {
 	case excuse == tenure.Unsettled:
 		o.excuse(cmp.Or(o.untimely(), excuse)) // the cause, if it still lasts

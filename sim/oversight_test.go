@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/tenure"
 )
 
@@ -39,13 +39,13 @@ func TestEachDisturbanceHasItsOwnExcuse(t *testing.T) {
 func TestLongQueueExcusesOnlyTheLatencyMonitorOfOldVersions(t *testing.T) {
 	for _, c := range []struct {
 		version, depth int
-		why            pbft.Reason
+		why            message.Reason
 		excused        bool
 	}{
-		{protocol.Oldest, 9, pbft.ReasonSlow, true}, {protocol.Oldest, 8, pbft.ReasonSlow, false},
-		{protocol.Oldest, 9, pbft.ReasonTimeout, false}, {protocol.Newest, 9, pbft.ReasonSlow, false},
+		{protocol.Oldest, 9, message.ReasonSlow, true}, {protocol.Oldest, 8, message.ReasonSlow, false},
+		{protocol.Oldest, 9, message.ReasonTimeout, false}, {protocol.Newest, 9, message.ReasonSlow, false},
 	} {
-		w := &World{plan: plan{protocol: c.version, clients: 1, depth: c.depth, params: pbft.Params{Window: 2, BatchCount: 2}}}
+		w := &World{plan: plan{protocol: c.version, clients: 1, depth: c.depth, params: message.Params{Window: 2, BatchCount: 2}}}
 		w.oversight = newOversight(w)
 		if w.oversight.saturated(c.why) != c.excused {
 			t.Errorf("%+v is judged the other way", c)

@@ -3,9 +3,9 @@ package sim
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Options narrow what a run draws; the zero value leaves everything to the seed.
@@ -43,14 +43,14 @@ type plan struct {
 	protocol int
 	n        int
 	offset   int // of the group: its first primary
-	params   pbft.Params
+	params   message.Params
 	sessions host.SessionLimits
 	real     bool // Ed25519 and frames read from their bytes, not ideal signatures
 	pebble   bool
 	segment  int64
 	room     int // bytes appended to a log until it is cut
 	journal  int // bytes of write buffers above which values spill; it also sizes tree segments
-	archive  pbft.Seq
+	archive  message.Seq
 
 	repairable bool // the log has parity; runs of versions that were released without it have none by default, so that their traces stay
 
@@ -114,7 +114,7 @@ var faultNames = [faultKinds]string{"kill", "power loss", "clean stop", "all cra
 
 func draw(s *source, o Options) plan {
 	c := s.of("topology")
-	p := plan{protocol: s.protocol(o.Protocol), n: o.N, params: pbft.Defaults(), sessions: host.DefaultSessions()}
+	p := plan{protocol: s.protocol(o.Protocol), n: o.N, params: message.Defaults(), sessions: host.DefaultSessions()}
 	if p.n == 0 {
 		p.n = []int{4, 4, 4, 4, 4, 5, 6, 7}[c.Choose(8)]
 	}
@@ -133,7 +133,7 @@ func draw(s *source, o Options) plan {
 		p.segment *= 5 // for as many syncs
 	}
 	p.room = 1 << s.of("room").Between(15, 21)
-	p.archive = pbft.Seq(c.Scale(1, int(16*p.params.Log)))
+	p.archive = message.Seq(c.Scale(1, int(16*p.params.Log)))
 	p.journal, p.lag = c.Scale(200, 100_000), c.Scale(10, 300_000)
 	p.clients, p.keys, p.depth = c.Between(2, 6), c.Between(1, 4), c.Between(1, 3)
 	p.drawTimes(s.of("times"))
@@ -200,13 +200,13 @@ func (p *plan) drawTimes(c *Chooser) {
 
 func (p *plan) drawParams(c *Chooser) {
 	q := &p.params
-	q.Interval = pbft.Seq(4 << c.Choose(4))
-	q.Log = q.Interval * pbft.Seq(c.Between(2, 4))
-	q.Window = min(pbft.Seq(2<<c.Choose(4)), q.Log)
+	q.Interval = message.Seq(4 << c.Choose(4))
+	q.Log = q.Interval * message.Seq(c.Between(2, 4))
+	q.Window = min(message.Seq(2<<c.Choose(4)), q.Log)
 	q.BatchCount = c.Scale(1, 16)
 	q.BatchSize = 1 << c.Between(9, 14)
-	q.ViewTimeout, q.ViewMax = pbft.Ticks(c.Between(30, 60)), pbft.Ticks(c.Between(200, 400))
-	q.Quiet, q.StatusMax = pbft.Ticks(c.Between(20, 100)), pbft.Ticks(c.Between(50, 100))
+	q.ViewTimeout, q.ViewMax = message.Ticks(c.Between(30, 60)), message.Ticks(c.Between(200, 400))
+	q.Quiet, q.StatusMax = message.Ticks(c.Between(20, 100)), message.Ticks(c.Between(50, 100))
 }
 
 func (p *plan) drawFaults(c *Chooser, o Options) {

@@ -1,22 +1,22 @@
 package sim
 
 import (
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // process is the production code that a running node drives: a bareHost under
 // protocol 1, and a fullNode from protocol 2 on.
 type process interface {
-	begin(now pbft.Ticks, wall int64)
+	begin(now message.Ticks, wall int64)
 	receive(from host.Source, f *wire.Frame)
 	linkUp(peer *node)
 	End()
 	Stop()
 	Close()
 	Err() error
-	Halted() pbft.Reason
+	Halted() message.Reason
 
 	NeedsSync() bool
 	Synced(position uint64)
@@ -54,7 +54,7 @@ func openBareHost(n *node, rec host.Recovery, records [][]byte) (p process, own 
 	return &bareHost{Host: h, n: n}, records, nil
 }
 
-func (h *bareHost) begin(now pbft.Ticks, wall int64)        { h.Begin(now, wall) }
+func (h *bareHost) begin(now message.Ticks, wall int64)     { h.Begin(now, wall) }
 func (h *bareHost) receive(from host.Source, f *wire.Frame) { h.Receive(from, f) }
 func (h *bareHost) linkUp(peer *node)                       { h.LinkUp(peer.id) }
 func (h *bareHost) carry(flushed uint64) [][]byte           { return h.Carry(flushed) }

@@ -1,6 +1,6 @@
 package sim
 
-import "github.com/tagma-db/tagma/wire"
+import "github.com/tagma-db/tagma/internal/base/wire"
 
 // micros is virtual time.
 type micros = int64

@@ -6,11 +6,12 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Read implements machine.Reader, where the machine does.
@@ -51,7 +52,7 @@ func (n *node) Expire(rows machine.Rows, time int64) {
 
 // submit hands an operation to the client's core: most gets to be read without
 // the order, half of these at an exact revision.
-func (c *client) submit(token int, o *operation, deadline pbft.Ticks) {
+func (c *client) submit(token int, o *operation, deadline message.Ticks) {
 	if o.kind == opGet && c.c.Choose(4) > 0 {
 		o.exact = c.c.Choose(2) > 0
 		c.core.Read(uint64(token)+1, o.op, o.exact, deadline)
@@ -81,7 +82,7 @@ func (k *checker) wrote(o *operation, result []byte) {
 // completedRead checks the answer to a read that was not ordered. What it may
 // have seen is for linearizable to say; at an exact revision only one value is
 // right.
-func (k *checker) completedRead(o *operation, token int, done pbft.Completion) {
+func (k *checker) completedRead(o *operation, token int, done session.Completion) {
 	r, err := kv.DecodeResult(done.Result)
 	if err != nil || r.Code != kv.CodeOK || r.Revision != 0 {
 		k.w.violate(nil, "I8", "bad result of read "+strconv.Itoa(token))
@@ -110,7 +111,7 @@ func (k *checker) completedRead(o *operation, token int, done pbft.Completion) {
 func (k *checker) revisions() {
 	var began, ended []*operation
 	for i := range k.history {
-		if o := &k.history[i]; o.done && o.outcome == pbft.OutcomeDone && o.revision != 0 {
+		if o := &k.history[i]; o.done && o.outcome == session.OutcomeDone && o.revision != 0 {
 			began, ended = append(began, o), append(ended, o)
 		}
 	}
@@ -134,7 +135,7 @@ func (k *checker) revisions() {
 type stale struct {
 	adversary
 	c    *Chooser
-	seen map[string][]pbft.ReadItem // by key, oldest first, at most oldReads
+	seen map[string][]message.ReadItem // by key, oldest first, at most oldReads
 }
 
 const oldReads = 4
@@ -144,7 +145,7 @@ func (a *stale) ToReplica(id int, f *wire.Frame) { a.next.ToReplica(id, f) }
 
 // ToClient implements host.Outbox.
 func (a *stale) ToClient(key auth.PublicKey, f *wire.Frame) {
-	if m, err := pbft.Decode(a.cfg, f); err == nil {
+	if m, err := message.Decode(a.cfg, f); err == nil {
 		if p, ok := m.ReadAnswer(); ok {
 			for i := range p.Items {
 				p.Items[i] = a.older(p.Items[i])
@@ -156,8 +157,8 @@ func (a *stale) ToClient(key auth.PublicKey, f *wire.Frame) {
 }
 
 // older is an earlier answer for the key of x, if one is known, or x.
-func (a *stale) older(x pbft.ReadItem) pbft.ReadItem {
-	if x.Kind != pbft.ReadRows {
+func (a *stale) older(x message.ReadItem) message.ReadItem {
+	if x.Kind != message.ReadRows {
 		return x
 	}
 	r, err := kv.DecodeResult(x.Result)

@@ -6,31 +6,33 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // stage is four real hosts and a real client whose every message waits until
 // the schedule delivers it. Disks are instant and keep everything.
 type stage struct {
 	t        *testing.T
-	cfg      *pbft.Config
+	cfg      *message.Config
 	protocol int
 	actors   []*actor
 	mail     []frameFor
 	client   auth.Signer
-	core     *pbft.Client
-	eff      pbft.ClientEffects
-	now      pbft.Ticks
+	core     *session.Client
+	eff      session.ClientEffects
+	now      message.Ticks
 	asked    []*wire.Frame // what the client sent last
 	watched  []*wire.Frame // of it what asks for news
 	told     []answerFrom
-	done     []pbft.Completion
+	done     []session.Completion
 }
 
 // actor is one replica with its disk.
@@ -42,7 +44,7 @@ type actor struct {
 	rows    *storage.MemRows
 	records [][]byte
 	boot    uint64
-	view    pbft.View
+	view    message.View
 }
 
 type frameFor struct {
@@ -107,7 +109,7 @@ func (a *actor) round(inside func()) {
 		a.host.Synced(uint64(len(a.records)))
 		a.host.End()
 	}
-	if why := a.host.Halted(); why != pbft.ReasonNone {
+	if why := a.host.Halted(); why != message.ReasonNone {
 		a.s.t.Fatalf("replica %d halted: %v", a.id, why)
 	}
 }
@@ -116,7 +118,7 @@ func newStage(t *testing.T) *stage { return newStageAt(t, protocol.Newest) }
 
 func newStageAt(t *testing.T, version int) *stage {
 	s := &stage{t: t, protocol: version, now: 1, client: signerOf(1, "client", false)}
-	s.cfg = &pbft.Config{Cluster: wire.Digest(sha256.Sum256([]byte("stage"))), Group: 1, Epoch: 1, Params: pbft.Defaults()}
+	s.cfg = &message.Config{Cluster: wire.Digest(sha256.Sum256([]byte("stage"))), Group: 1, Epoch: 1, Params: message.Defaults()}
 	for id := range 4 {
 		a := &actor{s: s, id: id, signer: signerOf(1, "replica "+strconv.Itoa(id), false), rows: storage.NewMemRows()}
 		s.actors = append(s.actors, a)
@@ -126,10 +128,10 @@ func newStageAt(t *testing.T, version int) *stage {
 		a.start()
 	}
 	s.pass(everything)
-	var session pbft.SessionID
-	binary.BigEndian.PutUint64(session[:], epochMillis)
-	session[15] = 2 // replica 0 sends the result of the second request
-	s.core = pbft.NewClient(s.cfg, pbft.ClientDefaults(), s.client, keyspace, session)
+	var sess message.SessionID
+	binary.BigEndian.PutUint64(sess[:], epochMillis)
+	sess[15] = 2 // replica 0 sends the result of the second request
+	s.core = session.NewClient(s.cfg, session.ClientDefaults(), s.client, keyspace, sess)
 	s.put("old")
 	s.hand()
 	s.pass(everything)
@@ -138,11 +140,11 @@ func newStageAt(t *testing.T, version int) *stage {
 	return s
 }
 
-func everything(int, int, pbft.Kind) bool { return true }
+func everything(int, int, message.Kind) bool { return true }
 
 // among lets kinds pass between the given replicas.
-func among(ids []int, kinds ...pbft.Kind) func(int, int, pbft.Kind) bool {
-	return func(from, to int, kind pbft.Kind) bool {
+func among(ids []int, kinds ...message.Kind) func(int, int, message.Kind) bool {
+	return func(from, to int, kind message.Kind) bool {
 		ok := len(kinds) == 0
 		for _, k := range kinds {
 			ok = ok || k == kind
@@ -159,11 +161,11 @@ func among(ids []int, kinds ...pbft.Kind) func(int, int, pbft.Kind) bool {
 
 // pass delivers what the schedule lets through until nothing is left of it;
 // the rest is lost.
-func (s *stage) pass(through func(from, to int, kind pbft.Kind) bool) {
+func (s *stage) pass(through func(from, to int, kind message.Kind) bool) {
 	for len(s.mail) > 0 {
 		m := s.mail[0]
 		s.mail = s.mail[1:]
-		if through(m.from, m.to, pbft.Kind(m.f.Kind)) {
+		if through(m.from, m.to, message.Kind(m.f.Kind)) {
 			a := s.actors[m.to]
 			a.round(func() { a.host.Receive(host.Source{Replica: m.from}, m.f) })
 		}
@@ -182,7 +184,7 @@ func (s *stage) settle() {
 	s.core.Flush(&s.eff)
 	for _, x := range s.eff.Sends {
 		s.asked = append(s.asked, x.Frame)
-		if pbft.Kind(x.Frame.Kind) == pbft.KindWatch {
+		if message.Kind(x.Frame.Kind) == message.KindWatch {
 			s.watched = append(s.watched, x.Frame)
 		}
 	}
@@ -243,7 +245,7 @@ func (s *stage) say(from int, f *wire.Frame) {
 	if p := s.core.DecodeReadAnswer(from, f); p != nil {
 		s.core.ReceiveRead(from, p, &s.eff)
 	}
-	if m, err := pbft.Decode(s.cfg, f); err == nil {
+	if m, err := message.Decode(s.cfg, f); err == nil {
 		if a, ok := m.News(); ok {
 			s.core.ReceiveNews(from, a, &s.eff)
 		}
@@ -254,7 +256,7 @@ func (s *stage) say(from int, f *wire.Frame) {
 // written demands that the client knows its write to be done.
 func (s *stage) written() {
 	s.t.Helper()
-	if len(s.done) != 1 || s.done[0].Outcome != pbft.OutcomeDone {
+	if len(s.done) != 1 || s.done[0].Outcome != session.OutcomeDone {
 		s.t.Fatalf("the write is not done: %v", s.done)
 	}
 }
@@ -322,8 +324,8 @@ func halfWritten(t *testing.T) *stage {
 	s := newStage(t)
 	s.put("new")
 	s.hand()
-	s.pass(func(_, to int, kind pbft.Kind) bool {
-		return kind != pbft.KindStatus && (kind != pbft.KindCommit || to == 0 || to == 3)
+	s.pass(func(_, to int, kind message.Kind) bool {
+		return kind != message.KindStatus && (kind != message.KindCommit || to == 0 || to == 3)
 	})
 	s.answers(0, 3)
 	s.written()
@@ -364,7 +366,7 @@ func TestReadWaitsForWhatAnotherViewPrepared(t *testing.T) {
 	s := halfWritten(t)
 	for range 4 * s.cfg.Params.ViewTimeout {
 		s.tick(1, 2, 3)
-		s.pass(among([]int{1, 2, 3}, pbft.KindViewChange, pbft.KindNewView, pbft.KindBatch, pbft.KindRequest))
+		s.pass(among([]int{1, 2, 3}, message.KindViewChange, message.KindNewView, message.KindBatch, message.KindRequest))
 		if s.actors[1].view == 1 && s.actors[2].view == 1 {
 			break
 		}
@@ -389,7 +391,7 @@ func TestReadWaitsForWhatWasPreparedBeforeAStart(t *testing.T) {
 	s.settle()
 	for range 20 {
 		s.tick(1, 2)
-		s.pass(among([]int{1, 2, 3}, pbft.KindStatus))
+		s.pass(among([]int{1, 2, 3}, message.KindStatus))
 	}
 	if e := s.actors[1].host.Report(); e.State != "" || e.Executed != 1 {
 		t.Fatalf("replica 1 is %q at slot %d", e.State, e.Executed)

@@ -3,11 +3,12 @@ package sim
 import (
 	"strings"
 
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/links"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // scarcity limits the bandwidth of every host, and charges CPU and disk time for each byte.
@@ -77,11 +78,11 @@ func (w *World) cross(from, to int, delay micros, e event) bool {
 // slowArrival is what a node's transport has to tell in its next round.
 type slowArrival struct {
 	from host.Source
-	took pbft.Ticks
+	took message.Ticks
 }
 
 func (s *scarcity) arriving(from int, to *node, took micros) {
-	a := slowArrival{took: pbft.Ticks(took / tick)}
+	a := slowArrival{took: message.Ticks(took / tick)}
 	if nodes := s.w.nodes; from < len(nodes) {
 		a.from = host.Source{Replica: nodes[from].id, Client: nodes[from].key()}
 	} else {

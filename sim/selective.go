@@ -1,10 +1,10 @@
 package sim
 
 import (
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/unscripted"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -13,7 +13,7 @@ const (
 	// maxForgeries is how many messages such a liar adds: each kind about twice.
 	maxForgeries = 150
 	// readyBound is how long a node may wait for its links, by its own clock [I9].
-	readyBound = pbft.Ticks(61 * second / tick)
+	readyBound = message.Ticks(61 * second / tick)
 )
 
 // drawSelective gives one in six unrestricted runs selective liars, and a quarter of those timely links.

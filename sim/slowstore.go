@@ -1,6 +1,6 @@
 package sim
 
-import "github.com/tagma-db/tagma/pbft"
+import "github.com/tagma-db/tagma/internal/pbft/message"
 
 // slowStores makes the checkpoints of a load as slow as those of a large store: hashing and saving
 // take time in proportion to the bytes written. The load's first client becomes a light writer.
@@ -64,7 +64,7 @@ func (s *slowStores) jobTime(n *node) (extra micros) {
 	return extra
 }
 
-func (s *slowStores) censors(n *node, q *pbft.Request) bool {
+func (s *slowStores) censors(n *node, q *message.Request) bool {
 	if s == nil || s.censored == nil {
 		return false
 	}

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // What one replica of a group with slow stores does. Consecutive seeds have the same stores and load.
@@ -70,7 +70,7 @@ func checkPaced(t *testing.T, seed uint64) (percent int) {
 	percent = (all - early) * 100 / (rate * int(pacedMillis*millisecond-settledAfter) / int(second))
 	light, bulk := w.latencies(0), w.latencies(1)
 	longest := max(slices.Max(light), slices.Max(bulk))
-	left := func(why pbft.Reason) bool { return w.check.marks["left: "+why.String()] > 0 }
+	left := func(why message.Reason) bool { return w.check.marks["left: "+why.String()] > 0 }
 	fail := func(what string) {
 		t.Errorf("SIM_SEED=%d SIM_RUNS=1: %s (%d%% of the stores' rate, median latencies of %d and %d ms, at most %d ms; %v)", seed, what,
 			percent, light[len(light)/2]/millisecond, bulk[len(bulk)/2]/millisecond, longest/millisecond, w.check.names())
@@ -84,7 +84,7 @@ func checkPaced(t *testing.T, seed uint64) (percent int) {
 		if len(w.check.views) == 0 {
 			fail("I9: a primary that holds a client back keeps its view")
 		}
-	case left(pbft.ReasonTimeout) || left(pbft.ReasonSlow):
+	case left(message.ReasonTimeout) || left(message.ReasonSlow):
 		fail("I9: a correct primary was suspected")
 	case kind != slowPrimary && len(w.check.views) > 0:
 		fail("I9: the view has changed")
@@ -120,7 +120,7 @@ func TestSlowStores(t *testing.T) {
 func TestSlowBackupKeepsItsWALShort(t *testing.T) {
 	testenv.FullTier(t)
 	s := &slowStores{rates: []int{1 << 30, 1 << 30, 1 << 30, 2 << 20}, syncing: 5000, adjust: func(p *plan) {
-		p.params, p.archive = pbft.Defaults(), 0
+		p.params, p.archive = message.Defaults(), 0
 		p.params.IntervalSize, p.journal, p.room = 4<<20, 16<<20, 4<<20
 	}}
 	l := &load{mbit: 1000, valueBytes: 500_000, callers: 1, timeout: 1000, stores: s}

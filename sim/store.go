@@ -1,10 +1,10 @@
 package sim
 
 import (
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // Between a key and its value in the digest of writes.
@@ -53,7 +53,7 @@ func (s store) Reached(seq uint64, record []byte, how engine.Transition) {
 	}
 	n.markRepair(how)
 	if how == engine.Installed {
-		n.installed = pbft.Seq(seq)
+		n.installed = message.Seq(seq)
 	}
 	if how == engine.Executed && n.host == nil { // the start repeats a slot
 		n.w.mark("went back")

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/contract"
 	"github.com/tagma-db/tagma/sim/internal/lonecert"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // slotResult is what a reply says of an operation.
@@ -54,19 +54,19 @@ func (t *tentatives) compute(n *node, call machine.Call, result []byte) {
 
 // sent requires that a correct replica's tentative reply stands for a Commit (D1), and goes to a client that has asked for it.
 func (t *tentatives) sent(n *node, f *wire.Frame) {
-	if !n.correct() || !pbft.IsTentative(f) {
+	if !n.correct() || !message.IsTentative(f) {
 		return
 	}
-	m, err := pbft.Decode(t.w.config(f.Epoch), f)
+	m, err := message.Decode(t.w.config(f.Epoch), f)
 	if err != nil {
 		panic("sim: a tentative reply does not decode: " + err.Error())
 	}
 	p, _ := m.Reply()
-	digest, voted := t.w.check.votes[ballot{f.Epoch, f.Author, pbft.KindCommit, p.View, p.Seq}]
-	if !voted || !n.seen.certs[pbft.Vote{View: p.View, Seq: p.Seq, Digest: digest}] {
+	digest, voted := t.w.check.votes[ballot{f.Epoch, f.Author, message.KindCommit, p.View, p.Seq}]
+	if !voted || !n.seen.certs[message.Vote{View: p.View, Seq: p.Seq, Digest: digest}] {
 		t.w.violate(n, "D1", "sent a tentative reply without a durable certificate of its view, slot "+strconv.Itoa(int(p.Seq)))
 	}
-	if q := (pbft.Request{Number: p.Number}); !q.AcceptsTentative() {
+	if q := (message.Request{Number: p.Number}); !q.AcceptsTentative() {
 		t.w.violate(n, "upgrade", "sent a tentative reply to a client that knows none")
 	}
 }

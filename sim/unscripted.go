@@ -3,12 +3,12 @@ package sim
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 	"github.com/tagma-db/tagma/sim/internal/unscripted"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -46,10 +46,10 @@ type improviser struct {
 	liar  *unscripted.Liar
 	next  host.Outbox // where the host would send; nil until it has started
 	c     *Chooser
-	pause micros    // between two additions, on average
-	count int       // of additions
-	armed *Chooser  // of an addition that waits for a frame on any link; nil: none
-	cue   pbft.Kind // of that frame; 0: any
+	pause micros       // between two additions, on average
+	count int          // of additions
+	armed *Chooser     // of an addition that waits for a frame on any link; nil: none
+	cue   message.Kind // of that frame; 0: any
 }
 
 func newImproviser(n *node) *improviser {
@@ -58,7 +58,7 @@ func newImproviser(n *node) *improviser {
 }
 
 // seat returns the outbox of the node's host in an epoch.
-func (a *improviser) seat(cfg *pbft.Config, next host.Outbox) host.Outbox {
+func (a *improviser) seat(cfg *message.Config, next host.Outbox) host.Outbox {
 	if a.next == nil {
 		a.inventLater()
 	}
@@ -104,7 +104,7 @@ func (a *improviser) inventLater() {
 		case 2:
 			a.armed, a.cue = c, 0
 		case 3: // the first frame of an exchange, which is otherwise rare among the votes
-			a.armed, a.cue = c, pbft.KindRequest
+			a.armed, a.cue = c, message.KindRequest
 		}
 		a.inventLater()
 	})
@@ -124,7 +124,7 @@ func (a *improviser) invent(c *Chooser) {
 func (a *improviser) rush(to *node, frames []*wire.Frame) {
 	w := a.n.w
 	for i, f := range frames {
-		w.logf("  %d sends %d the %s %s", a.n.id, to.id, pbft.Kind(f.Kind), f.Digest())
+		w.logf("  %d sends %d the %s %s", a.n.id, to.id, message.Kind(f.Kind), f.Digest())
 		w.check.court.noted(f)
 		w.later(micros(i), event{kind: evArrive, to: int32(to.slot), from: int32(a.n.slot), gen: w.net.links[a.n.slot][to.slot].gen, frame: f})
 	}
@@ -145,7 +145,7 @@ func (a *improviser) intercept(from *node, f *wire.Frame) bool {
 func (w *World) overhear(f *wire.Frame) {
 	for _, a := range w.improvisers {
 		a.liar.Observe(f)
-		if c := a.armed; c != nil && (a.cue == 0 || a.cue == pbft.Kind(f.Kind)) {
+		if c := a.armed; c != nil && (a.cue == 0 || a.cue == message.Kind(f.Kind)) {
 			a.armed = nil
 			a.invent(c)
 		}

@@ -7,9 +7,10 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/isolate"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // versionWriter stores and returns the version of each call, so the checkers
@@ -34,10 +35,10 @@ func submitEnable(w *World) {
 	for id := range cfg.Members {
 		consents = append(consents, group.Consent(upgrade, w.signers[id]))
 	}
-	q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
+	q := message.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(epochMillis+w.now/millisecond))
 	q.Session[8] = 1 // not the session of a membership change
-	frame := pbft.NewRequest(w.cfg, w.operator, q, [][]byte{protocol.Enable(group.Order(upgrade, w.operator), consents)}).Frame()
+	frame := message.NewRequest(w.cfg, w.operator, q, [][]byte{protocol.Enable(group.Order(upgrade, w.operator), consents)}).Frame()
 	w.check.court.noted(frame)
 	for _, n := range w.nodes {
 		n.hear(w.operator.Public(), frame)

@@ -3,10 +3,11 @@ package sim
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // TestWatchTells: a client that waits for news hears of a write as soon as f+1
@@ -22,7 +23,7 @@ func TestWatchTells(t *testing.T) {
 	lie := func(version uint64) {
 		for _, f := range s.watched {
 			q := s.open(f)
-			s.say(3, (&pbft.News{Nonce: q.Nonce, Version: version}).Frame(s.cfg, 3))
+			s.say(3, (&message.News{Nonce: q.Nonce, Version: version}).Frame(s.cfg, 3))
 		}
 	}
 	lie(1 << 60)
@@ -44,7 +45,7 @@ func TestWatchersAreBounded(t *testing.T) {
 	a := s.actors[0]
 	other := signerOf(1, "other", false).Public()
 	ask := func(client [32]byte, nonce uint64) {
-		f := (&pbft.Watch{Nonce: nonce, Keyspace: keyspace, After: 99}).Frame(s.cfg)
+		f := (&message.Watch{Nonce: nonce, Keyspace: keyspace, After: 99}).Frame(s.cfg)
 		a.round(func() { a.host.Receive(host.Source{Replica: pbft.FromClient, Client: client}, f) })
 	}
 	ask(other, 1)
@@ -58,8 +59,8 @@ func TestWatchersAreBounded(t *testing.T) {
 	})
 }
 
-func (s *stage) open(f *wire.Frame) *pbft.Watch {
-	m, err := pbft.Decode(s.cfg, f)
+func (s *stage) open(f *wire.Frame) *message.Watch {
+	m, err := message.Decode(s.cfg, f)
 	if err != nil {
 		s.t.Fatal(err)
 	}

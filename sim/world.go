@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // World is one group with its clients, network, disks and adversaries.
@@ -21,10 +21,10 @@ type World struct {
 	plan       plan
 	now        micros
 	queue      queue
-	pace       *Chooser     // when the next fault happens
-	faults     int          // so far
-	cfg        *pbft.Config // of the first epoch
-	eras       []era        // of all that correct replicas entered
+	pace       *Chooser        // when the next fault happens
+	faults     int             // so far
+	cfg        *message.Config // of the first epoch
+	eras       []era           // of all that correct replicas entered
 	operator   auth.Signer
 	governance *governance    // nil under protocol 1
 	hostile    *hostileClient // nil: there is none
@@ -143,7 +143,7 @@ func newWorld(seed uint64, o Options) *World {
 	p := &w.plan
 	w.result.Seed, w.result.Protocol = seed, p.protocol
 	w.verifier = verifierOf(p.real)
-	w.cfg = &pbft.Config{Cluster: wire.Digest(sha256.Sum256([]byte("sim"))), Group: 7, Epoch: 3, Offset: uint64(p.offset), Params: p.params}
+	w.cfg = &message.Config{Cluster: wire.Digest(sha256.Sum256([]byte("sim"))), Group: 7, Epoch: 3, Offset: uint64(p.offset), Params: p.params}
 	if p.hasDirectory() {
 		w.cfg.Group, w.cfg.Epoch = 0, 0
 	}

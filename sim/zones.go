@@ -3,8 +3,8 @@ package sim
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // The other faults end at the healing, so they cannot show that a group works without some of its members.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 )
 
 // The clients finish their work while exactly a quorum is correct and present [I9].

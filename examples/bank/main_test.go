@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestBank(t *testing.T) {
@@ -39,7 +38,7 @@ func TestBank(t *testing.T) {
 }
 
 func TestLaterFailuresLeaveAnUnknownOutcomeOpen(t *testing.T) {
-	unknown := &client.Error{Outcome: pbft.OutcomeUnknown, Cause: "no answer"}
+	unknown := &client.Error{Outcome: client.OutcomeUnknown, Cause: "no answer"}
 	refused := client.Refuse("", "a read has timed out")
 	for _, x := range []struct {
 		attempts []error // the last is repeated

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/service"
-	"github.com/tagma-db/tagma/storage"
 )
 
 func TestClaimsTimeOut(t *testing.T) {

@@ -10,12 +10,12 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/tagma-db/tagma/examples/transparency"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/service"
 	"github.com/tagma-db/tagma/sim"
-	"github.com/tagma-db/tagma/storage"
 )
 
 var logService = transparency.New()

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/crypto/argon2"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )

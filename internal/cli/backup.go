@@ -20,13 +20,13 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/node/s3"
-	"github.com/tagma-db/tagma/storage"
 )
 
 func (a *app) backupCmd() *cobra.Command {

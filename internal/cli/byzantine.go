@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim"
 )
 
@@ -22,8 +22,8 @@ func checkBehaviour(name string) error {
 }
 
 // behave makes a node put the named behaviour between itself and its links.
-func behave(name string) func(*pbft.Config, int, auth.Signer, host.Outbox, func(pbft.Ticks, func())) (host.Outbox, error) {
-	return func(cfg *pbft.Config, self int, signer auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {
+func behave(name string) func(*message.Config, int, auth.Signer, host.Outbox, func(message.Ticks, func())) (host.Outbox, error) {
+	return func(cfg *message.Config, self int, signer auth.Signer, next host.Outbox, after func(message.Ticks, func())) (host.Outbox, error) {
 		return sim.Behaviour(name, cfg, self, signer, next, after)
 	}
 }

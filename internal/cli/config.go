@@ -11,16 +11,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/internal/tool/campaign"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/internal/tool/txntext"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
 )
 
 func (a *app) configCmd() *cobra.Command {
@@ -43,7 +44,7 @@ If there is no cluster in --dir, it prints the defaults.`,
 		Example: "  tagma config explain --dir shop",
 		Args:    args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			params, founded, source := client.NewGenesisParams(pbft.Defaults()), protocol.Newest, "a new cluster"
+			params, founded, source := client.NewGenesisParams(message.Defaults()), protocol.Newest, "a new cluster"
 			folder, err := client.FindFolder(a.dir)
 			switch {
 			case err == nil:
@@ -86,9 +87,9 @@ func (a *app) printSettings(all []setting, source string) error {
 // requestBytes is the size limit of a request under a protocol version.
 func requestBytes(version int) int {
 	if protocol.Has(version, protocol.LargeOperations) {
-		return pbft.RequestCeiling
+		return message.RequestCeiling
 	}
-	return pbft.MaxRequest
+	return message.MaxRequest
 }
 
 // requestSetting gives the limit of the newest protocol version. A genesis does not say whether its
@@ -98,7 +99,7 @@ func requestSetting(founded int) setting {
 	if first := requestBytes(founded); first != limit {
 		meaning += fmt.Sprintf("; %s while the cluster runs protocol %d", input.Size(first), founded)
 	}
-	return setting{"request", fmt.Sprintf("%s, %d", input.Size(limit), pbft.MaxOperations), false, meaning}
+	return setting{"request", fmt.Sprintf("%s, %d", input.Size(limit), message.MaxOperations), false, meaning}
 }
 
 // settings is what config explain prints for a cluster that was founded with the given protocol version.
@@ -108,8 +109,10 @@ func settings(p client.GenesisParams, founded int) []setting {
 		return fmt.Sprintf("%d (%v)", n, time.Duration(n)*time.Duration(p.TickMillis)*time.Millisecond)
 	}
 	millis := func(n int64) string { return (time.Duration(n) * time.Millisecond).String() }
-	c, s := pbft.ClientDefaults(), host.DefaultSessions()
-	clientTicks := func(n pbft.Ticks) string { return (time.Duration(n) * client.TickMillis * time.Millisecond).String() }
+	c, s := session.ClientDefaults(), host.DefaultSessions()
+	clientTicks := func(n message.Ticks) string {
+		return (time.Duration(n) * client.TickMillis * time.Millisecond).String()
+	}
 	return []setting{
 		{"tick_ms", number(p.TickMillis), true, "length of a tick"},
 		{"view_timeout_ticks", ticks(p.ViewTimeoutTicks), true, "time without progress on a request before a view change"},
@@ -129,7 +132,7 @@ func settings(p client.GenesisParams, founded int) []setting {
 		{"client_pending_requests", number(p.ClientRequests), true, "maximum pending requests per client"},
 		{"client_pending_bytes", input.Size(p.ClientBytes), true, "maximum pending bytes per client"},
 		{"key", input.Size(kv.MaxKey), false, "longest key"},
-		{"operation", input.Size(pbft.MaxOperation), false, "largest operation, value included"},
+		{"operation", input.Size(message.MaxOperation), false, "largest operation, value included"},
 		{"transaction", number(kv.MaxTxnOps), false, "operations in a branch of a transaction"},
 		{"answer", input.Size(kv.MaxPayload), false, "maximum key-value data per response; larger ranges are paginated"},
 		requestSetting(founded),
@@ -146,7 +149,7 @@ func settings(p client.GenesisParams, founded int) []setting {
 		{"txn_input", input.Size(txntext.MaxText), false, "largest input for txn"},
 		{"password", input.Size(passwordLimit - 1), false, "longest password"},
 		{"certificate_file", input.Size(files.MaxCertificate), false, "largest TLS certificate, key or CA file"},
-		{"evidence_file", input.Size(pbft.MaxEvidence), false, "largest evidence file"},
+		{"evidence_file", input.Size(message.MaxEvidence), false, "largest evidence file"},
 		{"replay_file", input.Size(campaign.MaxReplayFile), false, "largest file for sim --replay"},
 		{"log_segment", input.Size(files.WALSegmentBytes), false, "size of a WAL segment, preallocated and recycled"},
 	}

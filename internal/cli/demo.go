@@ -16,13 +16,13 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/frontend"
 	"github.com/tagma-db/tagma/internal/tool/console"
 	"github.com/tagma-db/tagma/internal/tool/demo"
 	"github.com/tagma-db/tagma/internal/tool/founding"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 const demoHelp = `Demo creates a cluster in --dir, or reuses the one there, starts one process per

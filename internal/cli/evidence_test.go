@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/health"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // TestVerifyNeedsNoCluster: a file is judged by the genesis alone.
@@ -42,7 +42,7 @@ func TestVerifyNeedsNoCluster(t *testing.T) {
 		w.U64(1)
 		w.U64(5)
 		w.Raw(append([]byte{digest}, make([]byte, 31)...))
-		h := wire.Header{Kind: uint8(pbft.KindPrepare), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: 2}
+		h := wire.Header{Kind: uint8(message.KindPrepare), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: 2}
 		return wire.EncodeSigned(h, w.B, auth.NewSigner(key).Sign)
 	}
 	write := func(name string, data []byte) string {
@@ -65,8 +65,8 @@ func TestVerifyNeedsNoCluster(t *testing.T) {
 		{"a proven one", []string{good}, exitDone, "good: proven: replica 2 is faulty: equivocation\n"},
 		{"a damaged one", []string{write("cut", cut)}, exitBad, "NOT PROVEN: it is not a file that"},
 		{"one of two", []string{good, write("other", twice.Encode())}, exitBad, "other: NOT PROVEN: a frame is not by the accused"},
-		{"a witnessed one", []string{write("junk", pbft.Junk(2, prepare(1)).Encode())}, exitBad, "NOT PROVEN: witnessed, not signed"},
-		{"a huge one", []string{write("huge", make([]byte, pbft.MaxEvidence+100))}, exitBad, "NOT PROVEN: it is larger than the limit"},
+		{"a witnessed one", []string{write("junk", message.Junk(2, prepare(1)).Encode())}, exitBad, "NOT PROVEN: witnessed, not signed"},
+		{"a huge one", []string{write("huge", make([]byte, message.MaxEvidence+100))}, exitBad, "NOT PROVEN: it is larger than the limit"},
 	} {
 		args := append([]string{"evidence", "verify", "--dir", dir}, c.files...)
 		if code, out, stderr := tagma(t, "", args...); code != c.code || !strings.Contains(out, c.out) || stderr != "" {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Flags of several commands that share a variable overwrite each other's defaults.
@@ -60,7 +59,7 @@ func TestTimeoutPrecedence(t *testing.T) {
 
 // Commands that replace the client's advice with their own still warn of a late write.
 func TestUnknownOutcomeWarnsOfLateEffect(t *testing.T) {
-	unknown := &client.Error{Outcome: pbft.OutcomeUnknown, Cause: "timed out", Next: "it may still take effect"}
+	unknown := &client.Error{Outcome: client.OutcomeUnknown, Cause: "timed out", Next: "it may still take effect"}
 	for _, err := range []error{unknown, advice.Wrap(unknown, "resume", "stopped")} {
 		for _, format := range []string{"simple", "json"} {
 			var out bytes.Buffer

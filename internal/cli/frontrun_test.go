@@ -8,18 +8,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // TestProposalThatAnotherPartySubmitsFirst has another key submit proposals just before the
@@ -120,12 +121,12 @@ func TestPrimaryThatCopiesProposals(t *testing.T) {
 }
 
 // copyProposal returns a request of the signer with the proposal in a frame, or nil if it has none.
-func copyProposal(cfg *pbft.Config, signer auth.Signer, frame []byte) []byte {
+func copyProposal(cfg *message.Config, signer auth.Signer, frame []byte) []byte {
 	f, err := wire.Decode(frame)
-	if err != nil || pbft.Kind(f.Kind) != pbft.KindRequest {
+	if err != nil || message.Kind(f.Kind) != message.KindRequest {
 		return nil
 	}
-	m, err := pbft.Decode(cfg, f)
+	m, err := message.Decode(cfg, f)
 	if err != nil {
 		return nil
 	}
@@ -135,5 +136,5 @@ func copyProposal(cfg *pbft.Config, signer auth.Signer, frame []byte) []byte {
 	}
 	var ops [][]byte
 	q.Each(func(op []byte) { ops = append(ops, op) })
-	return pbft.NewRequest(cfg, signer, pbft.Request{Keyspace: q.Keyspace, Session: q.Session, Number: 1}, ops).Frame().Raw()
+	return message.NewRequest(cfg, signer, message.Request{Keyspace: q.Keyspace, Session: q.Session, Number: 1}, ops).Frame().Raw()
 }

@@ -14,10 +14,11 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func (a *app) keyspaceCmd() *cobra.Command {
@@ -79,8 +80,8 @@ A custom state machine decides what it does, if it is a machine.AccessResetter.`
 // keyspaceArgs checks arguments that begin with the name of a keyspace.
 func keyspaceArgs(count int, what string) cobra.PositionalArgs {
 	return cobra.MatchAll(args(count, count, what), func(_ *cobra.Command, given []string) error {
-		if name := given[0]; name == "" || len(name) > pbft.MaxKeyspace || name == string(pbft.ClusterKeyspace) {
-			return usage("see `tagma keyspace ls`", "a keyspace's name has 1 to %d bytes, and is not the reserved %q", pbft.MaxKeyspace, pbft.ClusterKeyspace)
+		if name := given[0]; name == "" || len(name) > message.MaxKeyspace || name == string(pbft.ClusterKeyspace) {
+			return usage("see `tagma keyspace ls`", "a keyspace's name has 1 to %d bytes, and is not the reserved %q", message.MaxKeyspace, pbft.ClusterKeyspace)
 		}
 		return nil
 	})

@@ -8,7 +8,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // A command knows which of its writes were answered. A Go program has only the error.
@@ -39,7 +38,7 @@ func TestErrorAfterASkipHasAnUnknownOutcome(t *testing.T) {
 				continue
 			}
 			var e *client.Error
-			if !errors.As(err, &e) || e.Outcome != pbft.OutcomeUnknown {
+			if !errors.As(err, &e) || e.Outcome != client.OutcomeUnknown {
 				t.Errorf("after %q, request %d fails behind a skipped revision, and the error is %v", setup, n, err)
 			}
 			failedLate++

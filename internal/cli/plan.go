@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
 	"github.com/tagma-db/tagma/internal/tool/sizing"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 const maxPlanNodes, maxPlanCores = 100_000, 4096

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // printer writes answers the way etcdctl does.

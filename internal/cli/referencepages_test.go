@@ -10,10 +10,10 @@ import (
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/reference"
 	"github.com/tagma-db/tagma/internal/tool/health"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 func checkPage[Data any](t *testing.T, name, source string, data Data) {
@@ -88,7 +88,7 @@ func TestReferenceConfiguration(t *testing.T) {
 		Parameters, InputLimits []setting
 		Budgets                 []budget
 	}{Settings: settingRows(t)}
-	for _, s := range settings(client.NewGenesisParams(pbft.Defaults()), protocol.Newest) {
+	for _, s := range settings(client.NewGenesisParams(message.Defaults()), protocol.Newest) {
 		switch {
 		case s.Genesis:
 			page.Parameters = append(page.Parameters, s)

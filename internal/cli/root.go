@@ -18,11 +18,11 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Exit codes.
@@ -311,8 +311,8 @@ func (a *app) open() (*client.Client, error) {
 	if a.timeout <= 0 {
 		return nil, usage("use a duration such as 5s", "--timeout %v is not positive", a.timeout)
 	}
-	if n := len(a.keyspace); n < 1 || n > pbft.MaxKeyspace {
-		return nil, usage("give another --keyspace", "a keyspace's name has 1 to %d bytes, not %d", pbft.MaxKeyspace, n)
+	if n := len(a.keyspace); n < 1 || n > message.MaxKeyspace {
+		return nil, usage("give another --keyspace", "a keyspace's name has 1 to %d bytes, not %d", message.MaxKeyspace, n)
 	}
 	if err := noPassword(a.user, logInFirst); err != nil {
 		return nil, err

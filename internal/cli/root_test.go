@@ -18,7 +18,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // tagma runs one command line in this process.
@@ -37,8 +36,8 @@ func explain(err error) (code int, word, cause, next string) {
 }
 
 func TestExitCodes(t *testing.T) {
-	notDone := &client.Error{Outcome: pbft.OutcomeNotDone, Cause: "cause", Next: "next"}
-	unknown := &client.Error{Outcome: pbft.OutcomeUnknown, Cause: "cause", Next: "next"}
+	notDone := &client.Error{Outcome: client.OutcomeNotDone, Cause: "cause", Next: "next"}
+	unknown := &client.Error{Outcome: client.OutcomeUnknown, Cause: "cause", Next: "next"}
 	for _, c := range []struct {
 		err     error
 		code    int
@@ -52,7 +51,7 @@ func TestExitCodes(t *testing.T) {
 		{usage("next", "cause"), exitUsage, "usage"},
 		{errors.New("disk"), exitFailed, "not done"},
 		{os.ErrNotExist, exitFailed, "not done"},
-		{&client.Error{Outcome: pbft.OutcomeNotDone, Cause: "cause", Next: "next", Err: kv.CodeCompacted}, exitFailed, "not done"},
+		{&client.Error{Outcome: client.OutcomeNotDone, Cause: "cause", Next: "next", Err: kv.CodeCompacted}, exitFailed, "not done"},
 	} {
 		code, outcome, cause, _ := explain(c.err)
 		if code != c.code || outcome != c.outcome || cause == "" {
@@ -199,7 +198,7 @@ func TestErrorsArePrintable(t *testing.T) {
 	for _, format := range []string{"simple", "json"} {
 		var out bytes.Buffer
 		a := &app{err: &out, format: format}
-		a.complain(a.root(), &client.Error{Outcome: pbft.OutcomeNotDone, Cause: hostile, Next: hostile})
+		a.complain(a.root(), &client.Error{Outcome: client.OutcomeNotDone, Cause: hostile, Next: hostile})
 		text := strings.TrimSuffix(out.String(), "\n")
 		if !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) || strings.Contains(text, `\u`) {
 			t.Errorf("%s: %q", format, text)

@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 const historyFlagHelp = "keep old revisions for this `period`, such as 24h; forever keeps all, and default follows the setting table-history"
@@ -167,7 +166,7 @@ func (a *app) setFirstHistory(ctx context.Context, t *client.Table, name string,
 	}
 	cause, _ := advice.Split(err)
 	next := "run `tagma table compact " + shell.Operand(name, " --history "+shell.Word(history.text)+" --keyspace="+shell.Word(a.keyspace)) + "`"
-	return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Next: next, Cause: "the table was created, but its history may not be set (" + cause + ")"}
+	return &client.Error{Outcome: client.OutcomeUnknown, Err: err, Next: next, Cause: "the table was created, but its history may not be set (" + cause + ")"}
 }
 
 // checkFirstHistory refuses a table with its own history before anything is created.

@@ -11,9 +11,9 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/txnparts"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/txntext"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func (a *app) txnCmd() *cobra.Command {
@@ -144,8 +144,8 @@ func (l *txnLines) parseFlags(cmd *cobra.Command, words []string) (txntext.Flags
 	if err := cmd.ParseFlags(words); err != nil {
 		return txntext.Flags{}, err
 	}
-	if n := len(named.Keyspace); f.Changed("keyspace") && (n < 1 || n > pbft.MaxKeyspace) {
-		return txntext.Flags{}, fmt.Errorf("a keyspace's name has 1 to %d bytes, not %d", pbft.MaxKeyspace, n)
+	if n := len(named.Keyspace); f.Changed("keyspace") && (n < 1 || n > message.MaxKeyspace) {
+		return txntext.Flags{}, fmt.Errorf("a keyspace's name has 1 to %d bytes, not %d", message.MaxKeyspace, n)
 	}
 	if f.Changed("user") {
 		if err := noPassword(*user, logInFirst); err != nil {

@@ -14,9 +14,9 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/series"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // timing has a bucket's waits.
@@ -50,7 +50,7 @@ func inaccessible(next, cause string, args ...any) error {
 // unknown returns err as the error of a change that may have taken effect.
 func unknown(err error, what string) error {
 	cause, next := advice.Split(err)
-	return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: what + ": " + cause, Next: next, Err: err}
+	return &advice.Error{Outcome: session.OutcomeUnknown, Cause: what + ": " + cause, Next: next, Err: err}
 }
 
 // do makes a request, which an error describes as verb and the path of name. Any error but

@@ -4,8 +4,9 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // A client of a large table has a loop for each of thousands of shards, and few of them have work at any moment.
@@ -34,9 +35,9 @@ func (r *Router) retainActive(keep func(*loop) bool) {
 
 // loopOf returns and schedules the loop whose session a frame answers, if there is one.
 func (r *Router) loopOf(f *wire.Frame) *loop {
-	thread := pbft.ThreadOf(f)
+	thread := message.ThreadOf(f)
 	nonce := binary.BigEndian.Uint64(thread[:])
-	if pbft.Kind(f.Kind) == pbft.KindReply {
+	if message.Kind(f.Kind) == message.KindReply {
 		nonce = binary.BigEndian.Uint64(thread[8:])
 	}
 	l := r.ownerOf(nonce)
@@ -50,7 +51,7 @@ func (r *Router) loopOf(f *wire.Frame) *loop {
 // number, so their high bits rarely change, and rarely equal those of another session.
 func (r *Router) ownerOf(nonce uint64) *loop {
 	owns := func(l *loop) bool {
-		return l.core.Owns(nonce) || slices.ContainsFunc(l.over, func(core *pbft.Client) bool { return core.Owns(nonce) })
+		return l.core.Owns(nonce) || slices.ContainsFunc(l.over, func(core *session.Client) bool { return core.Owns(nonce) })
 	}
 	high := nonce >> 32
 	if l := r.owners[high]; l != nil && owns(l) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // idleLoops lists so many loops, as if each had been used.
@@ -39,7 +39,7 @@ func TestOnlyTheFirstAnswerOfASessionSearchesTheLoops(t *testing.T) {
 	r := idleLoops(t, 100)
 	l := r.loops[42]
 	q := l.send(t, &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)})
-	answer := (&pbft.Reply{Session: q.Session, Number: q.Number, Status: pbft.Busy}).Frame(l.m.Config, 0)
+	answer := (&message.Reply{Session: q.Session, Number: q.Number, Status: message.Busy}).Frame(l.m.Config, 0)
 	if r.loopOf(answer) != l || !l.active {
 		t.Fatal("the first answer has not scheduled its loop")
 	}
@@ -57,7 +57,7 @@ func TestAnswerFindsItsSessionWhenAnotherHasTheSameHighBits(t *testing.T) {
 	r := idleLoops(t, 2)
 	l, other := r.loops[0], r.loops[1]
 	q := l.send(t, &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)})
-	answer := (&pbft.Reply{Session: q.Session, Number: q.Number, Status: pbft.Busy}).Frame(l.m.Config, 0)
+	answer := (&message.Reply{Session: q.Session, Number: q.Number, Status: message.Busy}).Frame(l.m.Config, 0)
 	r.loopOf(answer)
 	for high := range r.owners {
 		r.owners[high] = other

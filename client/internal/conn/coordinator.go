@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // candidates returns the connected nodes that may coordinate, best first. There are none
@@ -35,7 +35,7 @@ func (r *Router) candidates(m *Members, relaying bool) (peers []*Peer) {
 }
 
 // coordinate sets via, and resends what is in flight when that changes.
-func (l *loop) coordinate(now pbft.Ticks) {
+func (l *loop) coordinate(now message.Ticks) {
 	peers := l.r.candidates(l.m, l.via != nil)
 	if len(peers) == 0 && l.via == nil || len(l.calls)+len(l.held) == 0 {
 		return
@@ -75,12 +75,12 @@ func (l *loop) sendable() bool {
 }
 
 // transmit sends a core's frame. The core repeats a frame that is lost.
-func (l *loop) transmit(s pbft.Send) {
+func (l *loop) transmit(s message.Send) {
 	if l.via != nil {
 		l.forward(l.via, s.Frame)
 	} else if len(l.r.coordinators) == 0 {
 		for seat, link := range l.m.links {
-			if s.To != pbft.ToAll && s.To != seat {
+			if s.To != message.ToAll && s.To != seat {
 				continue
 			}
 			switch p := l.m.Peers[seat]; {

@@ -4,12 +4,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // dispatch hands each frame to the loop or the caller that waits for it.
@@ -34,7 +34,7 @@ func (r *Router) arriving(from transport.Key, took time.Duration) {
 	for _, l := range r.loops {
 		for seat, member := range l.m.Config.Members {
 			if l.via != nil && l.via.key == auth.PublicKey(from) || member == auth.PublicKey(from) {
-				l.core.Arriving(seat, pbft.Ticks(took/Tick))
+				l.core.Arriving(seat, message.Ticks(took/Tick))
 			}
 		}
 	}
@@ -64,7 +64,7 @@ func (r *Router) receive(link *transport.Link, from auth.PublicKey, f *wire.Fram
 	}
 	l := r.loopOf(f)
 	if l != nil && f.Group != l.m.Config.Group {
-		if pbft.Kind(f.Kind) == pbft.KindReply {
+		if message.Kind(f.Kind) == message.KindReply {
 			l.s.path.Stray(from)
 		}
 		return
@@ -73,7 +73,7 @@ func (r *Router) receive(link *transport.Link, from auth.PublicKey, f *wire.Fram
 	if g == nil {
 		return
 	}
-	x, err := pbft.Decode(g.Config, f)
+	x, err := message.Decode(g.Config, f)
 	if err != nil {
 		if m := r.groups[f.Group]; m != nil && f.Epoch > g.Config.Epoch {
 			r.askEpochs(m) // of all members, because the sender may lie
@@ -89,12 +89,12 @@ func (r *Router) receive(link *transport.Link, from auth.PublicKey, f *wire.Fram
 }
 
 // receiveAnswer takes a message of a member of cfg. l is nil unless it belongs to a session.
-func (r *Router) receiveAnswer(l *loop, cfg *pbft.Config, x *pbft.Message) {
+func (r *Router) receiveAnswer(l *loop, cfg *message.Config, x *message.Message) {
 	from := x.Author()
 	if p, ok := x.Reply(); ok {
 		if l != nil {
 			l.replies = append(l.replies, reply{from, p})
-		} else if p.Status.Definite() || p.Status == pbft.NoSpace {
+		} else if p.Status.Definite() || p.Status == message.NoSpace {
 			r.questions.deliver(replyID(cfg, p.Session, p.Number), from, Answer{Reply: p})
 		}
 	} else if a, ok := x.ReadAnswer(); ok {

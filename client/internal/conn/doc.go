@@ -5,7 +5,7 @@
 // [Open] starts a [Router], which all keyspaces share. [Router.Bind] returns the [Keyspace]
 // of one session, and [Keyspace.Do] runs a [Call] in it. One goroutine does the work in
 // rounds: it dispatches the frames that have arrived, steps each session's loop around a
-// pbft.Client, and flushes what the batcher does not hold back. Callers only queue calls and wait.
+// session.Client, and flushes what the batcher does not hold back. Callers only queue calls and wait.
 //
 // Questions outside a session are sent by the caller's goroutine: to every member by
 // [Keyspace.Probe], [Keyspace.Query] and [Keyspace.Survey], or to one node by

@@ -7,7 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/failpoint"
 	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/outcome"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft"
 )
 
 // send hands calls to the loop, and enters those that may write in the record of the command

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // Error is the error of a call. Package client documents it.
@@ -28,15 +28,15 @@ var ErrClosed = notDone("open another", "the client is closed")
 const UnknownAdvice = "it may have taken effect or may still take effect, even after a later read, so retry only what is safe to run twice"
 
 func unknown(cause string) *Error {
-	return &Error{Outcome: pbft.OutcomeUnknown, Cause: cause, Next: UnknownAdvice}
+	return &Error{Outcome: session.OutcomeUnknown, Cause: cause, Next: UnknownAdvice}
 }
 
 func notDone(next, cause string) *Error {
-	return &Error{Outcome: pbft.OutcomeNotDone, Cause: cause, Next: next}
+	return &Error{Outcome: session.OutcomeNotDone, Cause: cause, Next: next}
 }
 
 // Denied returns an Error around ErrDenied. cause is a format.
 func Denied(cause string, args ...any) *Error {
-	return &Error{Outcome: pbft.OutcomeNotDone, Err: ErrDenied, Cause: "permission denied: " + fmt.Sprintf(cause, args...),
+	return &Error{Outcome: session.OutcomeNotDone, Err: ErrDenied, Cause: "permission denied: " + fmt.Sprintf(cause, args...),
 		Next: "ask the cluster's operators for access; see `tagma client ls` and `tagma help client add`"}
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // latencyMemory is for how long a call's latency stands for its group's, unless a lower one follows.
@@ -44,7 +44,7 @@ func (l *loop) noteArrivals(calls []*Call) {
 }
 
 // noteAnswer tells the batcher of a call that is done.
-func (l *loop) noteAnswer(k *Call, d pbft.Completion) {
+func (l *loop) noteAnswer(k *Call, d session.Completion) {
 	if k.watch != nil {
 		return
 	}

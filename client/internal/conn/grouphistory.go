@@ -5,8 +5,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // History returns the current epoch of the keyspace's group with all earlier ones, which
@@ -49,7 +49,7 @@ func (s *Keyspace) followClosings(ctx context.Context, link *transport.Link, e *
 }
 
 // CatchUp learns a group's later epochs from one member, and returns the newest.
-func (s *Keyspace) CatchUp(ctx context.Context, from *Peer, cfg *pbft.Config) *pbft.Config {
+func (s *Keyspace) CatchUp(ctx context.Context, from *Peer, cfg *message.Config) *message.Config {
 	m, _ := s.Exchange(ctx, from.Link, cfg.Group, &control.GetCheckpoint{Epoch: cfg.Epoch})
 	s.Router.routing.Lock()
 	defer s.Router.routing.Unlock()

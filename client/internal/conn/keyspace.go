@@ -12,8 +12,9 @@ import (
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Keyspace is one session with the group that owns a keyspace. Its methods may be called
@@ -64,20 +65,20 @@ type Call struct {
 	Page     bool // of a read: its result may be long
 	Short    bool // of a read: its result is known to be short
 	Exact    bool // of a read: at one version
-	Indexed  bool // of a read: see pbft.Client.IndexLastRead
-	Query    bool // of a read: see pbft.Client.IndexLastQuery
+	Indexed  bool // of a read: see session.Client.IndexLastRead
+	Query    bool // of a read: see session.Client.IndexLastQuery
 	Checked  bool // against the limits of the store
 
 	// FanOut says that the caller makes other calls beside this one; see package fanout.
 	FanOut bool
 
-	// MaxAge, if positive, makes a get or a range a stale read; see pbft.Client.AllowStale.
+	// MaxAge, if positive, makes a get or a range a stale read; see session.Client.AllowStale.
 	MaxAge time.Duration
-	began  pbft.Instant // of such a read
+	began  session.Instant // of such a read
 
 	// Horizon, unless zero, makes a Page continue the read that gave it. A call that is done
 	// has the one for the next page here.
-	Horizon pbft.Horizon
+	Horizon session.Horizon
 
 	// Transient marks an ordered call that leaves nothing behind. Effect, if set, tells from the
 	// result of any other whether it has changed something. Without them, every result is a change.
@@ -91,9 +92,9 @@ type Call struct {
 	again     bool // sent anew after its session had expired
 	left      bool // cancelled: nobody waits for it
 	expired   bool // it was cancelled by its context's deadline
-	deadline  pbft.Ticks
-	limit     pbft.Ticks    // up to which deadline moves while the call waits behind others; 0: it stays
-	started   pbft.Ticks    // when it entered a core
+	deadline  message.Ticks
+	limit     message.Ticks // up to which deadline moves while the call waits behind others; 0: it stays
+	started   message.Ticks // when it entered a core
 	startedAt time.Time     // likewise
 	stalled   time.Duration // the total of Router.stalls when it got its deadline
 	watch     *uint64       // not nil: wait until the keyspace is beyond this version
@@ -128,8 +129,8 @@ func (out Outcome) own(ctx context.Context) Outcome {
 }
 
 func checkKeyspace(name []byte) error {
-	if len(name) > pbft.MaxKeyspace {
-		return advice.Refuse("give a shorter one", "the keyspace name has %d bytes; it must have 1 to %d", len(name), pbft.MaxKeyspace)
+	if len(name) > message.MaxKeyspace {
+		return advice.Refuse("give a shorter one", "the keyspace name has %d bytes; it must have 1 to %d", len(name), message.MaxKeyspace)
 	}
 	return nil
 }
@@ -144,8 +145,8 @@ func (s *Keyspace) Check() error {
 
 // Do hands a call to the loop and waits for its end.
 func (s *Keyspace) Do(ctx context.Context, k *Call) Outcome {
-	if !k.Checked && len(k.Op) > pbft.MaxOperation {
-		return Outcome{Err: notDone("split it", fmt.Sprintf("the operation has %d bytes; the limit is %d", len(k.Op), pbft.MaxOperation))}
+	if !k.Checked && len(k.Op) > message.MaxOperation {
+		return Outcome{Err: notDone("split it", fmt.Sprintf("the operation has %d bytes; the limit is %d", len(k.Op), message.MaxOperation))}
 	}
 	if err := s.send(ctx, k); err != nil {
 		return Outcome{Err: err}

@@ -3,10 +3,10 @@ package conn
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Adopt adds a verified directory and epoch of group 0 to the routes, unless they are of a
@@ -29,7 +29,7 @@ func (r *Router) noteProtocol(version int) {
 }
 
 // Closings returns what ended the epochs of group 0 since the genesis.
-func (r *Router) Closings() []*pbft.Closing {
+func (r *Router) Closings() []*message.Closing {
 	r.routing.Lock()
 	defer r.routing.Unlock()
 	return r.table.Group(0).Chain

@@ -8,8 +8,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 const (
@@ -20,15 +20,15 @@ const (
 // lookup is one keyspace's requests for its route.
 type lookup struct {
 	nonce uint64
-	asked map[*transport.Link]pbft.Ticks // unanswered; at most one entry per connected peer
+	asked map[*transport.Link]message.Ticks // unanswered; at most one entry per connected peer
 
 	heard      []*transport.Link // that have answered in the running confirmation; at most f+1
-	giveUpAt   pbft.Ticks        // of the running confirmation; 0: there is none
-	validUntil pbft.Ticks        // of the last one
+	giveUpAt   message.Ticks     // of the running confirmation; 0: there is none
+	validUntil message.Ticks     // of the last one
 }
 
 func newLookup() lookup {
-	return lookup{nonce: rand.Uint64(), asked: map[*transport.Link]pbft.Ticks{}}
+	return lookup{nonce: rand.Uint64(), asked: map[*transport.Link]message.Ticks{}}
 }
 
 // follow moves the sessions to the group and epoch that the path has chosen. Answers
@@ -55,7 +55,7 @@ func (l *loop) follow() {
 }
 
 // steer carries out the path's decisions, and reports whether it wants the clock.
-func (l *loop) steer(now pbft.Ticks) bool {
+func (l *loop) steer(now message.Ticks) bool {
 	calls := len(l.calls) + len(l.held)
 	count, settled := l.m.connected()
 	s := route.Situation{Waiting: calls > 1 || calls == 1 && l.calls[l.watching] == nil}
@@ -120,7 +120,7 @@ func (l *loop) noteLoss(seat int) {
 	}
 }
 
-func (l *loop) askRoute(p *Peer, now pbft.Ticks) {
+func (l *loop) askRoute(p *Peer, now message.Ticks) {
 	for link := range l.lookup.asked {
 		if !link.Connected() {
 			delete(l.lookup.asked, link)
@@ -129,7 +129,7 @@ func (l *loop) askRoute(p *Peer, now pbft.Ticks) {
 	l.lookup.asked[p.Link] = now
 	l.r.sends.Send(p.Link, control.Packet{Nonce: l.lookup.nonce, Body: l.s.path.Request()}.Frame(l.m.Config.Cluster).Raw())
 	if p.scout() { // a node of protocol 1 answers only this with its closings
-		l.r.sends.Send(p.Link, (&pbft.Probe{}).Frame(l.m.Config).Raw())
+		l.r.sends.Send(p.Link, (&message.Probe{}).Frame(l.m.Config).Raw())
 	}
 }
 
@@ -152,7 +152,7 @@ func (l *loop) receiveRoute(link *transport.Link, answer *control.Route) {
 
 // confirmed reports whether f+1 nodes have just sent the route and the policy, or as many
 // as answer in time. If not, it asks them.
-func (l *loop) confirmed(now pbft.Ticks) bool {
+func (l *loop) confirmed(now message.Ticks) bool {
 	k := &l.lookup
 	if now < k.validUntil {
 		return true
@@ -175,7 +175,7 @@ func (l *loop) confirmed(now pbft.Ticks) bool {
 }
 
 // located reports whether waiting any longer is unlikely to find better members.
-func (l *loop) located(now pbft.Ticks) bool {
+func (l *loop) located(now message.Ticks) bool {
 	count, settled := l.m.connected()
 	lost := count < l.m.Config.Size().Weak()
 	if !settled {

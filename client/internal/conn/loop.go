@@ -7,11 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // loop is one keyspace's protocol core and the calls in it. The router runs it.
@@ -19,10 +20,10 @@ type loop struct {
 	r         *Router
 	s         *Keyspace
 	m         *Members // whose answers the cores count
-	core      *pbft.Client
-	over      []*pbft.Client // ended sessions with requests still under way
-	orderedAt int64          // wall clock, in milliseconds, when core was opened or last had a request executed
-	eff       pbft.ClientEffects
+	core      *session.Client
+	over      []*session.Client // ended sessions with requests still under way
+	orderedAt int64             // wall clock, in milliseconds, when core was opened or last had a request executed
+	eff       session.ClientEffects
 	calls     map[uint64]*Call // in a core, by token; bounded by the callers
 	held      []*Call          // not yet in a core: they wait for links, the route or the policy
 	token     uint64           // last used
@@ -31,7 +32,7 @@ type loop struct {
 	answers   []readAnswer     // likewise
 	news      []newsFrom       // likewise
 	advanced  bool             // an operation was answered since postpone ran
-	postponed pbft.Ticks       // when that was
+	postponed message.Ticks    // when that was
 	patient   bool             // a call could be postponed since no call was under way
 	obstacles obstacles
 	lookup    lookup
@@ -49,7 +50,7 @@ type loop struct {
 	dirty     bool                 // it has new input
 	unflushed bool                 // it may have something to send
 	busy      bool                 // it wants the clock
-	now       pbft.Ticks           // of its last round
+	now       message.Ticks        // of its last round
 	idleAt    [callKinds]time.Time // when it last had no such call in flight
 }
 
@@ -63,14 +64,14 @@ func newLoop(s *Keyspace) *loop {
 const keepAliveRetry = 25
 
 // session makes a core for a session that was never used before.
-func (l *loop) session() *pbft.Client {
+func (l *loop) session() *session.Client {
 	id := newSession()
 	l.orderedAt, l.obstacles.sessionOpen = id.Opened(), false
-	params := pbft.ClientDefaults()
+	params := session.ClientDefaults()
 	if l.s.keepAlives != NoKeepAlives {
 		params.Retry = keepAliveRetry
 	}
-	core := pbft.NewClient(l.m.Config, params, l.r.sessionSigner(), l.s.Name, id)
+	core := session.NewClient(l.m.Config, params, l.r.sessionSigner(), l.s.Name, id)
 	core.Relay(l.via != nil)
 	l.share(core)
 	core.ShareResults()
@@ -85,7 +86,7 @@ func (l *loop) session() *pbft.Client {
 }
 
 // share gives a session what it has in common with the others of its group. A renewal must not wait behind their writes.
-func (l *loop) share(core *pbft.Client) {
+func (l *loop) share(core *session.Client) {
 	core.ShareTiming(&l.m.timing)
 	core.ShareRecency(l.m.recency)
 	if l.s.keepAlives == NoKeepAlives {
@@ -93,7 +94,7 @@ func (l *loop) share(core *pbft.Client) {
 	}
 }
 
-func newSession() (id pbft.SessionID) {
+func newSession() (id message.SessionID) {
 	binary.BigEndian.PutUint64(id[:8], uint64(time.Now().UnixMilli()))
 	if _, err := rand.Read(id[8:]); err != nil {
 		panic("client: no random bytes: " + err.Error())
@@ -103,7 +104,7 @@ func newSession() (id pbft.SessionID) {
 
 // round takes what came and what was handed in, and reports whether the clock
 // is wanted. Router.flush sends what follows from it.
-func (l *loop) round(now pbft.Ticks) bool {
+func (l *loop) round(now message.Ticks) bool {
 	if time.Now().UnixMilli()-l.orderedAt > sessionIdle.Milliseconds() {
 		l.renew() // a request that is resent to an expired session would have an unknown outcome
 	}
@@ -134,36 +135,36 @@ func (l *loop) round(now pbft.Ticks) bool {
 
 // postpone restarts the timeout of calls that wait behind others, as long as those are being
 // answered. The timeout is meant for a cluster that does not answer; see Router.Soon.
-func (l *loop) postpone(now pbft.Ticks) {
+func (l *loop) postpone(now message.Ticks) {
 	if l.patient = l.patient && len(l.calls) > 0; !l.patient || !l.advanced || now == l.postponed {
 		return
 	}
 	l.advanced, l.postponed = false, now
-	l.core.Postpone(func(token uint64) pbft.Ticks {
+	l.core.Postpone(func(token uint64) message.Ticks {
 		k := l.calls[token]
-		k.deadline = max(k.deadline, min(k.limit, now+pbft.Ticks(l.r.Timeout/Tick)))
+		k.deadline = max(k.deadline, min(k.limit, now+message.Ticks(l.r.Timeout/Tick)))
 		return k.deadline
 	})
 }
 
 type reply struct {
 	from int
-	*pbft.Reply
+	*message.Reply
 }
 
 type readAnswer struct {
 	from int
-	*pbft.ReadAnswer
+	*message.ReadAnswer
 }
 
 type newsFrom struct {
 	from int
-	*pbft.News
+	*message.News
 }
 
 // take moves calls from the queue into the core, once enough replicas are
 // connected to answer them; before that their deadlines are kept here.
-func (l *loop) take(now pbft.Ticks) {
+func (l *loop) take(now message.Ticks) {
 	l.r.mu.Lock()
 	l.noteArrivals(l.s.queue)
 	l.held = append(l.held, l.s.queue...)
@@ -186,7 +187,7 @@ func (l *loop) take(now pbft.Ticks) {
 }
 
 // admit starts or ends a held call, and reports whether it did.
-func (l *loop) admit(k *Call, now pbft.Ticks, ready bool) bool {
+func (l *loop) admit(k *Call, now message.Ticks, ready bool) bool {
 	var err error
 	switch denial := l.forbidden(k); {
 	case k.locate:
@@ -278,11 +279,11 @@ func (l *loop) watch(k *Call) {
 }
 
 // step gives one core the time and what came.
-func (l *loop) step(core *pbft.Client, now pbft.Ticks, replies []reply) {
+func (l *loop) step(core *session.Client, now message.Ticks, replies []reply) {
 	l.eff.Reset()
 	core.Clock(now, &l.eff)
 	for _, p := range replies {
-		if !p.Status.Definite() && p.Status != pbft.Tentative {
+		if !p.Status.Definite() && p.Status != message.Tentative {
 			l.obstacles.replies[p.from] = p.Status
 		}
 		core.Receive(p.from, p.Reply, &l.eff)
@@ -297,7 +298,7 @@ func (l *loop) step(core *pbft.Client, now pbft.Ticks, replies []reply) {
 }
 
 // flush lets one core send what waits in it.
-func (l *loop) flush(core *pbft.Client) {
+func (l *loop) flush(core *session.Client) {
 	l.eff.Reset()
 	core.Flush(&l.eff)
 	l.apply()
@@ -308,7 +309,7 @@ func (l *loop) apply() {
 	for i, s := range l.eff.Sends {
 		switch {
 		case l.via != nil && i > 0 && s.Frame == l.eff.Sends[i-1].Frame: // a coordinator sends to all
-		case pbft.Kind(s.Frame.Kind) == pbft.KindRequest:
+		case message.Kind(s.Frame.Kind) == message.KindRequest:
 			l.r.requests = append(l.r.requests, outgoingRequest{s, l})
 		default:
 			l.transmit(s)
@@ -333,25 +334,25 @@ func (l *loop) renew() {
 }
 
 // unsent takes back what an ended session does not send any more.
-func (l *loop) unsent(core *pbft.Client) {
-	core.Unsent(func(token uint64, _ []byte, _ pbft.Ticks) {
+func (l *loop) unsent(core *session.Client) {
+	core.Unsent(func(token uint64, _ []byte, _ message.Ticks) {
 		l.held = append(l.held, l.calls[token])
 		delete(l.calls, token)
 	})
 }
 
 // complete ends a call as the core says.
-func (l *loop) complete(d pbft.Completion) {
+func (l *loop) complete(d session.Completion) {
 	k := l.calls[d.Token]
 	delete(l.calls, d.Token)
-	l.advanced = l.advanced || d.Outcome == pbft.OutcomeDone && k.watch == nil
-	if d.Outcome == pbft.OutcomeUnknown {
+	l.advanced = l.advanced || d.Outcome == session.OutcomeDone && k.watch == nil
+	if d.Outcome == session.OutcomeUnknown {
 		l.coordinator.TimedOut()
 	}
 	if k.left {
 		return
 	}
-	if d.Outcome == pbft.OutcomeDone {
+	if d.Outcome == session.OutcomeDone {
 		l.noteAnswer(k, d)
 		l.obstacles.clear()
 		l.m.serving.Store(true)
@@ -368,15 +369,15 @@ func (l *loop) complete(d pbft.Completion) {
 		k.done <- Outcome{Result: d.Result, Read: d.Read, Version: d.Version, shared: d.Shared}
 		return
 	}
-	if d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Expired && !k.again {
+	if d.Outcome == session.OutcomeNotDone && d.Status == message.Expired && !k.again {
 		k.again = true // definite, so it may be sent again in another session
 		l.held = append(l.held, k)
 		return
 	}
-	k.done <- Outcome{Err: l.failure(k, d), overQuota: d.Status == pbft.OverQuota}
+	k.done <- Outcome{Err: l.failure(k, d), overQuota: d.Status == message.OverQuota}
 }
 
-func (l *loop) failure(k *Call, d pbft.Completion) *Error {
+func (l *loop) failure(k *Call, d session.Completion) *Error {
 	e := &Error{Outcome: d.Outcome}
 	switch {
 	case d.Blocked:
@@ -385,31 +386,31 @@ func (l *loop) failure(k *Call, d pbft.Completion) *Error {
 	case d.Overloaded:
 		e.Cause = "timed out because the replicas are too busy for this read (" + l.m.Reachable() + ")"
 		e.Next = "read again with a longer timeout, or send fewer long reads at once with this client key; see `tagma status`"
-	case d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Busy:
+	case d.Outcome == session.OutcomeNotDone && d.Status == message.Busy:
 		e.Cause = "not sent in time: earlier operations are still pending (" + l.m.Reachable() + ")"
 		e.Next = "try again, with a longer timeout if the cluster is busy; see `tagma status`"
-	case d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Refused:
+	case d.Outcome == session.OutcomeNotDone && d.Status == message.Refused:
 		e.Cause = fmt.Sprintf("timed out waiting for %d matching replies: %s", l.m.Config.Size().Quorum(), l.m.Reachable())
 		e.Next = "read again, with a longer timeout if the cluster is busy; see `tagma status`"
 		l.obstacles.explainPlacement(e, l.m.Config.Size())
-	case d.Status == pbft.NoSpace:
+	case d.Status == message.NoSpace:
 		e.Err = ErrNoSpace
 		e.Cause = "no space: the disks of too many replicas are full"
 		e.Next = "free disk space, add nodes, undo a removal of nodes, or delete keys and compact; see `tagma status`, and `tagma doctor` for the remedy"
-	case d.Status == pbft.OverQuota:
+	case d.Status == message.OverQuota:
 		e.Err, e.Cause = ErrQuota, "no space: the operation would exceed the keyspace's quota"
 		e.Next = "delete keys and compact, or raise the quota with `tagma config set keyspace-quota`; `tagma keyspace ls` shows any other quotas"
-	case d.Status == pbft.TooLarge:
+	case d.Status == message.TooLarge:
 		e.Err, e.Cause = ErrTooLarge, fmt.Sprintf("the operation has %d bytes, which is above the cluster's limit", len(k.Op))
 		e.Next = "split it, or raise the limit with `tagma config set max-request-bytes`"
-	case d.Status == pbft.Denied:
+	case d.Status == message.Denied:
 		e.Err, e.Cause = ErrDenied, "this key may not use the cluster"
 		e.Next = "use the client directory that `tagma init` made"
-	case d.Status == pbft.Expired:
+	case d.Status == message.Expired:
 		e.Cause = "the session could not be opened or has expired"
 		e.Next = "check this computer's clock"
-	case d.Status == pbft.TooOld || d.Status == pbft.Reused:
-		e.Outcome = pbft.OutcomeUnknown
+	case d.Status == message.TooOld || d.Status == message.Reused:
+		e.Outcome = session.OutcomeUnknown
 		e.Cause = "the request was executed or permanently rejected, and its result is no longer cached"
 	default:
 		e.Cause = "timed out waiting for the replicas to agree: " + l.m.Reachable()
@@ -417,11 +418,11 @@ func (l *loop) failure(k *Call, d pbft.Completion) *Error {
 		l.obstacles.explain(e, l.m.Config.Size(), l.via == nil)
 	}
 	switch {
-	case e.Outcome != pbft.OutcomeUnknown:
+	case e.Outcome != session.OutcomeUnknown:
 	case k.Read && !k.MayWrite && d.Blocked:
-		e.Outcome = pbft.OutcomeNotDone
+		e.Outcome = session.OutcomeNotDone
 	case k.Read && !k.MayWrite: // ordered or not, it changes nothing
-		e.Outcome, e.Next = pbft.OutcomeNotDone, "read again, with a longer timeout if the cluster is busy; see `tagma status`"
+		e.Outcome, e.Next = session.OutcomeNotDone, "read again, with a longer timeout if the cluster is busy; see `tagma status`"
 	case e.Next == "":
 		e.Next = UnknownAdvice
 	default:
@@ -440,7 +441,7 @@ func (l *loop) fail() {
 	l.s.queue = nil
 	l.r.mu.Unlock()
 	for _, core := range append(l.over, l.core) {
-		core.Unsent(func(token uint64, _ []byte, _ pbft.Ticks) {
+		core.Unsent(func(token uint64, _ []byte, _ message.Ticks) {
 			unsent = append(unsent, l.calls[token])
 			delete(l.calls, token)
 		})

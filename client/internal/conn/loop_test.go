@@ -7,7 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // testLoop is a loop without links: its sends are lost, replies are given.
@@ -22,7 +23,7 @@ func testLoop(t *testing.T) *loop {
 }
 
 // send puts a call into the core and returns the request that leaves.
-func (l *loop) send(t *testing.T, k *Call) *pbft.Request {
+func (l *loop) send(t *testing.T, k *Call) *message.Request {
 	t.Helper()
 	l.token++
 	l.calls[l.token] = k
@@ -31,7 +32,7 @@ func (l *loop) send(t *testing.T, k *Call) *pbft.Request {
 	if len(l.eff.Sends) != 1 {
 		t.Fatalf("%d sends", len(l.eff.Sends))
 	}
-	m, err := pbft.Decode(l.s.Members().Config, l.eff.Sends[0].Frame)
+	m, err := message.Decode(l.s.Members().Config, l.eff.Sends[0].Frame)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,10 +41,10 @@ func (l *loop) send(t *testing.T, k *Call) *pbft.Request {
 }
 
 // answer gives the same reply from f+1 replicas.
-func (l *loop) answer(q *pbft.Request, status pbft.ReplyStatus) {
+func (l *loop) answer(q *message.Request, status message.ReplyStatus) {
 	var replies []reply
 	for from := range 2 {
-		replies = append(replies, reply{from, &pbft.Reply{Session: q.Session, Number: q.Number, Status: status}})
+		replies = append(replies, reply{from, &message.Reply{Session: q.Session, Number: q.Number, Status: status}})
 	}
 	l.step(l.core, 0, replies)
 	l.flush(l.core)
@@ -55,7 +56,7 @@ func TestExpiredSession(t *testing.T) {
 	l := testLoop(t)
 	k := &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)}
 	first := l.send(t, k)
-	l.answer(first, pbft.Expired)
+	l.answer(first, message.Expired)
 	if !l.eff.Ended || len(l.held) != 1 || l.held[0] != k {
 		t.Fatalf("ended %v, held %v", l.eff.Ended, l.held)
 	}
@@ -65,11 +66,11 @@ func TestExpiredSession(t *testing.T) {
 	if second.Session == first.Session {
 		t.Fatal("the session is the same")
 	}
-	l.answer(second, pbft.Expired)
+	l.answer(second, message.Expired)
 	select {
 	case out := <-k.done:
 		var e *Error
-		if !errors.As(out.Err, &e) || e.Outcome != pbft.OutcomeNotDone || e.Next == "" {
+		if !errors.As(out.Err, &e) || e.Outcome != session.OutcomeNotDone || e.Next == "" {
 			t.Errorf("%v", out.Err)
 		}
 	default:
@@ -92,8 +93,8 @@ func TestRenewKeepsUnsent(t *testing.T) {
 }
 
 func TestOutcomes(t *testing.T) {
-	for status, want := range map[pbft.ReplyStatus]pbft.Outcome{
-		pbft.Denied: pbft.OutcomeNotDone, pbft.TooOld: pbft.OutcomeUnknown, pbft.Reused: pbft.OutcomeUnknown,
+	for status, want := range map[message.ReplyStatus]session.Outcome{
+		message.Denied: session.OutcomeNotDone, message.TooOld: session.OutcomeUnknown, message.Reused: session.OutcomeUnknown,
 	} {
 		l := testLoop(t)
 		k := &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)}
@@ -101,7 +102,7 @@ func TestOutcomes(t *testing.T) {
 		var e *Error
 		if out := <-k.done; !errors.As(out.Err, &e) || e.Outcome != want || e.Cause == "" || e.Next == "" {
 			t.Errorf("status %d: %v", status, out.Err)
-		} else if (e.Outcome == pbft.OutcomeUnknown) != strings.Contains(e.Next, "may still take effect") {
+		} else if (e.Outcome == session.OutcomeUnknown) != strings.Contains(e.Next, "may still take effect") {
 			t.Errorf("status %d: wrong advice: %v", status, e)
 		}
 	}
@@ -112,12 +113,12 @@ func TestOutcomes(t *testing.T) {
 func TestReadAcrossSessions(t *testing.T) {
 	l := testLoop(t)
 	k := &Call{Op: []byte("op"), Read: true, deadline: 1000, done: make(chan Outcome, 1)}
-	ask := func() *pbft.Read {
+	ask := func() *message.Read {
 		l.token++
 		l.calls[l.token] = k
 		l.core.Read(l.token, k.Op, k.Exact, k.deadline)
 		l.flush(l.core)
-		m, err := pbft.Decode(l.s.Members().Config, l.eff.Sends[0].Frame)
+		m, err := message.Decode(l.s.Members().Config, l.eff.Sends[0].Frame)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,7 +141,7 @@ func TestReadAcrossSessions(t *testing.T) {
 			t.Fatalf("%d answers suffice: %v", from, out)
 		default:
 		}
-		a := &pbft.ReadAnswer{Nonce: second.Nonce, Items: []pbft.ReadItem{{Version: 7, Digest: pbft.ResultDigest(result), Full: true, Result: result}}}
+		a := &message.ReadAnswer{Nonce: second.Nonce, Items: []message.ReadItem{{Version: 7, Digest: message.ResultDigest(result), Full: true, Result: result}}}
 		l.answers = []readAnswer{{from, a}}
 		l.step(l.core, 0, nil)
 	}
@@ -158,7 +159,7 @@ func TestUnansweredRead(t *testing.T) {
 	l.flush(l.core)
 	l.step(l.core, 5, nil)
 	var e *Error
-	if out := <-k.done; !errors.As(out.Err, &e) || e.Outcome != pbft.OutcomeNotDone || e.Cause == "" || e.Next == "" {
+	if out := <-k.done; !errors.As(out.Err, &e) || e.Outcome != session.OutcomeNotDone || e.Cause == "" || e.Next == "" {
 		t.Errorf("%v", out.Err)
 	}
 }
@@ -169,12 +170,12 @@ func TestCancelled(t *testing.T) {
 	for name, c := range map[string]struct {
 		call  *Call
 		enter func(*loop, *Call)
-		want  pbft.Outcome
+		want  session.Outcome
 	}{
-		"held":      {&Call{}, func(*loop, *Call) {}, pbft.OutcomeNotDone},
-		"queued":    {&Call{}, func(l *loop, k *Call) { l.core.Submit(k.token, k.Op, k.deadline) }, pbft.OutcomeNotDone},
-		"read":      {&Call{Read: true}, func(l *loop, k *Call) { l.core.Read(k.token, k.Op, false, k.deadline); l.flush(l.core) }, pbft.OutcomeNotDone},
-		"under way": {&Call{}, func(l *loop, k *Call) { l.core.Submit(k.token, k.Op, k.deadline); l.flush(l.core) }, pbft.OutcomeUnknown},
+		"held":      {&Call{}, func(*loop, *Call) {}, session.OutcomeNotDone},
+		"queued":    {&Call{}, func(l *loop, k *Call) { l.core.Submit(k.token, k.Op, k.deadline) }, session.OutcomeNotDone},
+		"read":      {&Call{Read: true}, func(l *loop, k *Call) { l.core.Read(k.token, k.Op, false, k.deadline); l.flush(l.core) }, session.OutcomeNotDone},
+		"under way": {&Call{}, func(l *loop, k *Call) { l.core.Submit(k.token, k.Op, k.deadline); l.flush(l.core) }, session.OutcomeUnknown},
 	} {
 		l := testLoop(t)
 		l.r.Timeout = time.Minute
@@ -198,10 +199,10 @@ func TestCancelled(t *testing.T) {
 		var e *Error
 		if out := <-ended; !errors.As(out.Err, &e) || e.Outcome != c.want {
 			t.Errorf("%s: %v", name, out.Err)
-		} else if (e.Outcome == pbft.OutcomeUnknown) != strings.Contains(e.Next, "may still take effect") {
+		} else if (e.Outcome == session.OutcomeUnknown) != strings.Contains(e.Next, "may still take effect") {
 			t.Errorf("%s: wrong advice: %v", name, e)
 		}
-		if len(l.held) > 0 || l.core.Queued() > 0 || c.want == pbft.OutcomeNotDone && l.calls[l.token] != nil {
+		if len(l.held) > 0 || l.core.Queued() > 0 || c.want == session.OutcomeNotDone && l.calls[l.token] != nil {
 			t.Errorf("%s: it is still there", name)
 		}
 	}

@@ -12,16 +12,17 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // Members is the group in one epoch, as this client knows it, and the links to
 // it. A later epoch is another value: what it holds never changes.
 type Members struct {
-	Config    *pbft.Config
+	Config    *message.Config
 	Placement *placement.Configuration
 	IDs       []int   // node ID by seat, or -1
 	Peers     []*Peer // by seat
@@ -30,19 +31,19 @@ type Members struct {
 	// expires them. It starts empty when the members change, and when the client follows a restore.
 	Lacks sync.Map
 
-	chain []*pbft.Closing   // what ended the epochs since the genesis; complete only for group 0
-	links []*transport.Link // of Peers
+	chain []*message.Closing // what ended the epochs since the genesis; complete only for group 0
+	links []*transport.Link  // of Peers
 
 	serving atomic.Bool // the group has answered a call, and the client has had a link to one of them ever since
 
 	// Guarded by Router.routing.
 	guessed  bool // the directory has not confirmed IDs
 	used     time.Time
-	askAt    time.Duration // from when on it may be asked for later epochs again, by Router.elapsed
-	askPause time.Duration // the last pause between two such questions
-	timing   pbft.Timing   // shared by the sessions, each of which may have few samples
-	window   pbft.SharedWindow
-	recency  *pbft.Recency // one for all values of a group, so that no write is lost between two
+	askAt    time.Duration  // from when on it may be asked for later epochs again, by Router.elapsed
+	askPause time.Duration  // the last pause between two such questions
+	timing   session.Timing // shared by the sessions, each of which may have few samples
+	window   session.SharedWindow
+	recency  *session.Recency // one for all values of a group, so that no write is lost between two
 	latency  groupLatency
 	reads    uint64 // that were started
 	pinged   bool   // for the sake of those
@@ -53,7 +54,7 @@ func (r *Router) membersOf(g *route.Group) *Members {
 	m := r.groups[g.Config.Group]
 	if m == nil || m.Config != g.Config || !slices.Equal(m.IDs, g.Nodes) || r.pool.outdated(m) {
 		serving := m != nil && m.serving.Load()
-		recency := new(pbft.Recency)
+		recency := new(session.Recency)
 		if m != nil {
 			recency = m.recency
 		}
@@ -183,7 +184,7 @@ func (r *Router) askEpochs(m *Members) {
 	m.askPause = flow.Backoff(m.askPause, askEpochs, maxAskEpochs)
 	m.askAt = now + m.askPause
 	r.stalls.probe()
-	probe := (&pbft.Probe{}).Frame(m.Config).Raw()
+	probe := (&message.Probe{}).Frame(m.Config).Raw()
 	for _, link := range m.links {
 		r.sends.Send(link, probe)
 	}
@@ -199,7 +200,7 @@ func (s *Keyspace) Await(ctx context.Context, wanted func(*placement.Configurati
 			return nil
 		}
 		s.locate(ctx)
-		probe := (&pbft.Probe{}).Frame(m.Config).Raw() // who is in a later epoch answers with what ended this one
+		probe := (&message.Probe{}).Frame(m.Config).Raw() // who is in a later epoch answers with what ended this one
 		for _, l := range m.links {
 			l.Send(probe)
 		}

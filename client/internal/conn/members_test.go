@@ -3,17 +3,18 @@ package conn
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // ended is what would end the first epoch of a genesis: a checkpoint with the given
 // mark, signed in the names of replicas 0, 1, … by the given keys.
-func ended(cfg *pbft.Config, next *placement.Configuration, mark wire.Digest, keys ...int) *pbft.Closing {
+func ended(cfg *message.Config, next *placement.Configuration, mark wire.Digest, keys ...int) *message.Closing {
 	var body, certificate, closing wire.Writer
 	body.U64(9) // slot
 	body.I64(9) // time
@@ -21,13 +22,13 @@ func ended(cfg *pbft.Config, next *placement.Configuration, mark wire.Digest, ke
 	body.Raw(mark[:])
 	certificate.U16(uint16(len(keys)))
 	for id, key := range keys {
-		h := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: cfg.Cluster, Author: uint16(id)}
+		h := wire.Header{Kind: uint8(message.KindCheckpoint), Cluster: cfg.Cluster, Author: uint16(id)}
 		certificate.Bytes(wire.EncodeSigned(h, body.B, auth.NewSigner(testKey(key)).Sign).Raw())
 	}
 	closing.Bytes(next.Encode())
 	closing.Bytes(certificate.B)
 	r := wire.NewReader(closing.B)
-	return pbft.DecodeClosing(&r)
+	return message.DecodeClosing(&r)
 }
 
 // One replica, and whoever holds keys of its own making, cannot lead a client to
@@ -49,7 +50,7 @@ func TestForgedEpochs(t *testing.T) {
 	}
 	later, smaller := *next, *next
 	later.Epoch, smaller.Nodes = 2, next.Nodes[:2]
-	for name, x := range map[string]*pbft.Closing{
+	for name, x := range map[string]*message.Closing{
 		"":                                   ended(cfg, next, next.Digest(), 0, 1, 2),
 		"by two members":                     ended(cfg, next, next.Digest(), 0, 1),
 		"by two members and the new one":     ended(cfg, next, next.Digest(), 0, 11, 2),
@@ -60,7 +61,7 @@ func TestForgedEpochs(t *testing.T) {
 		"an epoch left out":                  ended(cfg, &later, later.Digest(), 0, 1, 2),
 		"two members fewer":                  ended(cfg, &smaller, smaller.Digest(), 0, 1, 2),
 	} {
-		m := directory.Epoch{Config: cfg, Members: first}.After(0, []*pbft.Closing{x})
+		m := directory.Epoch{Config: cfg, Members: first}.After(0, []*message.Closing{x})
 		if followed := m.Config != cfg; followed != (name == "") {
 			t.Errorf("I11: %q: epoch %d", name, m.Members.Epoch)
 		}
@@ -100,13 +101,13 @@ func TestAnswersOfAnEpochThatIsOver(t *testing.T) {
 	s.Router.once.Do(func() { close(s.Router.stop) }) // the test takes the place of the client's loop
 	<-s.Router.done
 	l, cfg := newLoop(s), s.Members().Config
-	session := newSession()
-	l.core, s.Router.loops = pbft.NewClient(cfg, pbft.ClientDefaults(), s.Router.Signer, s.Name, session), []*loop{l}
+	sess := newSession()
+	l.core, s.Router.loops = session.NewClient(cfg, session.ClientDefaults(), s.Router.Signer, s.Name, sess), []*loop{l}
 	first := s.Members().Placement
 	next := first.Replace(2, placement.Node{Key: auth.NewSigner(testKey(12)).Public(), Address: "127.0.0.1:1"})
-	lie := &pbft.Reply{Session: session, Number: 1, Seq: 77, Status: pbft.Done, Digest: wire.Digest{1}}
+	lie := &message.Reply{Session: sess, Number: 1, Seq: 77, Status: message.Done, Digest: wire.Digest{1}}
 	liar.Send(lie.Frame(cfg, 2).Raw())
-	liar.Send((&pbft.Epochs{Closings: []*pbft.Closing{ended(cfg, next, next.Digest(), 0, 1, 2)}}).Frame(cfg).Raw())
+	liar.Send((&message.Epochs{Closings: []*message.Closing{ended(cfg, next, next.Digest(), 0, 1, 2)}}).Frame(cfg).Raw())
 	var received []transport.Received
 	for len(received) < 2 {
 		<-s.Router.inbox.Ready()

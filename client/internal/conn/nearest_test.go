@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // The nearest replica takes 2.4 s for each proof. It keeps its place only if the others do too.
@@ -15,7 +15,7 @@ func TestNearestReplicaThatTricklesIsAvoided(t *testing.T) {
 	for others, want := range map[time.Duration]int{Tick: 1, slow: reads - 2} {
 		synctest.Test(t, func(t *testing.T) {
 			r, m := &Router{began: time.Now()}, &Members{}
-			m.Config = &pbft.Config{Members: make([]auth.PublicKey, 4)}
+			m.Config = &message.Config{Members: make([]auth.PublicKey, 4)}
 			for seat := range 4 {
 				m.Peers = append(m.Peers, &Peer{})
 				m.Peers[seat].distance.roundTrip.Store(int64(seat + 1))

@@ -5,22 +5,22 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // obstacles are the replicas' reasons for holding a keyspace's operations back, since the
 // last result. They explain a timeout, and one counts only if f+1 replicas give it.
 type obstacles struct {
-	replies     map[int]pbft.ReplyStatus          // by seat: the last reply that was no outcome
+	replies     map[int]message.ReplyStatus       // by seat: the last reply that was no outcome
 	reasons     map[auth.PublicKey]control.Reason // by member of any group that was tried
 	sessionOpen bool                              // a request of the current session has executed
 }
 
 func newObstacles() obstacles {
-	return obstacles{replies: map[int]pbft.ReplyStatus{}, reasons: map[auth.PublicKey]control.Reason{}}
+	return obstacles{replies: map[int]message.ReplyStatus{}, reasons: map[auth.PublicKey]control.Reason{}}
 }
 
 func (o *obstacles) clear() {
@@ -64,7 +64,7 @@ func countOf[K, V comparable](m map[K]V, value V) (count int) {
 // explain adds to the error of a request that has timed out. direct says that the replicas'
 // reasons reach the client, which they do not through a coordinator.
 func (o *obstacles) explain(e *Error, size quorum.Size, direct bool) {
-	full, refused, busy := countOf(o.replies, pbft.NoSpace), countOf(o.replies, pbft.Refused), countOf(o.replies, pbft.Busy)
+	full, refused, busy := countOf(o.replies, message.NoSpace), countOf(o.replies, message.Refused), countOf(o.replies, message.Busy)
 	switch weak := size.Weak(); {
 	case full >= weak:
 		e.Cause = control.DisksFull

@@ -6,26 +6,27 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 func TestTimeoutNamesItsCause(t *testing.T) {
 	causes := []string{"no space", "clock", "moving", "policy"}
 	for _, x := range []struct {
 		name   string
-		status pbft.ReplyStatus
+		status message.ReplyStatus
 		reason control.Reason
 		from   int // replicas that send the reason
 		opened bool
 		want   string
 	}{
-		{name: "full disks", status: pbft.NoSpace, want: "no space"},
-		{name: "a fast clock", status: pbft.Refused, want: "clock"},
-		{name: "a fast clock and a liar", status: pbft.Refused, reason: control.NotServed, from: 1, want: "clock"},
-		{name: "a move", status: pbft.Refused, reason: control.NotServed, from: 2, want: "moving"},
-		{name: "throttling", status: pbft.Refused, reason: control.Throttled, from: 2, want: "moving"},
-		{name: "a lagging policy", status: pbft.Refused, reason: control.Denied, from: 2, want: "policy"},
-		{name: "an open session", status: pbft.Refused, opened: true},
+		{name: "full disks", status: message.NoSpace, want: "no space"},
+		{name: "a fast clock", status: message.Refused, want: "clock"},
+		{name: "a fast clock and a liar", status: message.Refused, reason: control.NotServed, from: 1, want: "clock"},
+		{name: "a move", status: message.Refused, reason: control.NotServed, from: 2, want: "moving"},
+		{name: "throttling", status: message.Refused, reason: control.Throttled, from: 2, want: "moving"},
+		{name: "a lagging policy", status: message.Refused, reason: control.Denied, from: 2, want: "policy"},
+		{name: "an open session", status: message.Refused, opened: true},
 	} {
 		l := testLoop(t)
 		l.r.loops, l.obstacles.sessionOpen = []*loop{l}, x.opened
@@ -44,7 +45,7 @@ func TestTimeoutNamesItsCause(t *testing.T) {
 				t.Errorf("%s: %v", x.name, err)
 			}
 		}
-		if e, ok := errors.AsType[*Error](err); !ok || e.Outcome != pbft.OutcomeUnknown || errors.Is(err, ErrNoSpace) {
+		if e, ok := errors.AsType[*Error](err); !ok || e.Outcome != session.OutcomeUnknown || errors.Is(err, ErrNoSpace) {
 			t.Errorf("%s: the request may still execute, but the error is %v", x.name, err)
 		}
 	}
@@ -53,9 +54,9 @@ func TestTimeoutNamesItsCause(t *testing.T) {
 func TestBlockedOperationPointsToLocks(t *testing.T) {
 	for _, x := range []struct {
 		read       bool
-		core, want pbft.Outcome
-	}{{false, pbft.OutcomeNotDone, pbft.OutcomeNotDone}, {false, pbft.OutcomeUnknown, pbft.OutcomeUnknown}, {true, pbft.OutcomeUnknown, pbft.OutcomeNotDone}} {
-		e := testLoop(t).failure(&Call{Read: x.read}, pbft.Completion{Outcome: x.core, Status: pbft.Busy, Blocked: true})
+		core, want session.Outcome
+	}{{false, session.OutcomeNotDone, session.OutcomeNotDone}, {false, session.OutcomeUnknown, session.OutcomeUnknown}, {true, session.OutcomeUnknown, session.OutcomeNotDone}} {
+		e := testLoop(t).failure(&Call{Read: x.read}, session.Completion{Outcome: x.core, Status: message.Busy, Blocked: true})
 		if e.Outcome != x.want || !strings.Contains(e.Cause, "lock") || !strings.Contains(e.Next, "tagma doctor") {
 			t.Errorf("%+v: %v", x, e)
 		}

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // Options say which cluster a Router talks to, and as whom. They have no defaults.

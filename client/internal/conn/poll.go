@@ -5,10 +5,11 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 type poll struct {
 	// question returns the ID of the answers of one epoch's members, and the frame for each
 	// seat. A seat whose frame is nil is not asked.
-	question func(cfg *pbft.Config) (id questionID, frame func(seat int) []byte)
+	question func(cfg *message.Config) (id questionID, frame func(seat int) []byte)
 	// pause is the time after which members that have not answered are asked again; 0: never.
 	pause time.Duration
 	// enough, unless nil, reports whether the other members get only grace to answer.
@@ -91,10 +92,10 @@ func (s *Keyspace) askAll(ctx context.Context, p poll) []Answer {
 // Probe asks every member once for a report. If wanted is not nil, it asks only those
 // from which it wants evidence, by seat.
 func (s *Keyspace) Probe(ctx context.Context, wanted [][]wire.Digest) []Answer {
-	return s.askAll(ctx, poll{question: func(cfg *pbft.Config) (questionID, func(int) []byte) {
+	return s.askAll(ctx, poll{question: func(cfg *message.Config) (questionID, func(int) []byte) {
 		nonce := rand.Uint64()
 		return reportID(cfg, nonce), func(seat int) []byte {
-			probe := pbft.Probe{Nonce: nonce}
+			probe := message.Probe{Nonce: nonce}
 			if wanted != nil {
 				if seat >= len(wanted) || len(wanted[seat]) == 0 {
 					return nil
@@ -111,8 +112,8 @@ func (s *Keyspace) Probe(ctx context.Context, wanted [][]wire.Digest) []Answer {
 func (s *Keyspace) Query(ctx context.Context, op []byte, grace time.Duration) []Answer {
 	ctx, cancel := sshagent.WithTimeout(ctx, s.Router.Timeout)
 	defer cancel()
-	question := func(cfg *pbft.Config) (questionID, func(int) []byte) {
-		read := pbft.Read{Nonce: rand.Uint64(), Full: pbft.FullFromAll, Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{op}}
+	question := func(cfg *message.Config) (questionID, func(int) []byte) {
+		read := message.Read{Nonce: rand.Uint64(), Full: message.FullFromAll, Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{op}}
 		return readID(cfg, read.Nonce), toAll(read.Frame(cfg))
 	}
 	return s.askAll(ctx, poll{question: question, pause: repeatPause, enough: quorumAnswered, grace: grace})
@@ -123,9 +124,9 @@ func (s *Keyspace) Query(ctx context.Context, op []byte, grace time.Duration) []
 func (s *Keyspace) Survey(ctx context.Context, ops [][]byte) [][]Answer {
 	session, out := newSession(), make([][]Answer, len(ops))
 	for i, op := range ops {
-		request := pbft.Request{Keyspace: s.Name, Session: session, Number: uint64(i) + 1, Acked: uint64(i)}
-		question := func(cfg *pbft.Config) (questionID, func(int) []byte) {
-			return replyID(cfg, session, request.Number), toAll(pbft.NewRequest(cfg, s.Router.Signer, request, [][]byte{op}).Frame())
+		request := message.Request{Keyspace: s.Name, Session: session, Number: uint64(i) + 1, Acked: uint64(i)}
+		question := func(cfg *message.Config) (questionID, func(int) []byte) {
+			return replyID(cfg, session, request.Number), toAll(message.NewRequest(cfg, s.Router.Signer, request, [][]byte{op}).Frame())
 		}
 		out[i] = s.askAll(ctx, poll{question: question, pause: repeatPause, enough: weakQuorumAgrees, grace: surveyTail, ordered: true})
 	}
@@ -149,25 +150,25 @@ func weakQuorumAgrees(answers []Answer, size quorum.Size) bool {
 	return agreed != nil
 }
 
-func note(a *Answer, p *pbft.Reply, after time.Duration) {
-	if p.Status == pbft.Done && p.Full && pbft.ResultDigest(p.Result) != p.Digest {
+func note(a *Answer, p *message.Reply, after time.Duration) {
+	if p.Status == message.Done && p.Full && message.ResultDigest(p.Result) != p.Digest {
 		a.Disputed = true
 	}
-	if a.Reply == nil || a.Reply.Status == pbft.NoSpace { // which says nothing of what the others order
+	if a.Reply == nil || a.Reply.Status == message.NoSpace { // which says nothing of what the others order
 		a.Reply, a.After = p, after
-	} else if p.Status != pbft.NoSpace && !same(a.Reply, p) {
+	} else if p.Status != message.NoSpace && !same(a.Reply, p) {
 		a.Disputed = true
 	}
 }
 
 // same reports whether two replies vouch for one outcome.
-func same(a, b *pbft.Reply) bool {
-	return a.Status == b.Status && (a.Status != pbft.Done || a.Seq == b.Seq && a.Digest == b.Digest)
+func same(a, b *message.Reply) bool {
+	return a.Status == b.Status && (a.Status != message.Done || a.Seq == b.Seq && a.Digest == b.Digest)
 }
 
 // Agreed is the outcome that at least weak replicas vouch for, and the
 // replicas that said otherwise; nil if there is none yet.
-func Agreed(answers []Answer, weak int) (agreed *pbft.Reply, liars []int) {
+func Agreed(answers []Answer, weak int) (agreed *message.Reply, liars []int) {
 	for _, a := range answers {
 		if a.Reply == nil {
 			continue
@@ -184,7 +185,7 @@ func Agreed(answers []Answer, weak int) (agreed *pbft.Reply, liars []int) {
 		}
 	}
 	for id, a := range answers {
-		if a.Disputed || agreed != nil && agreed.Status == pbft.Done && a.Reply != nil && a.Reply.Status == pbft.Done && !same(agreed, a.Reply) {
+		if a.Disputed || agreed != nil && agreed.Status == message.Done && a.Reply != nil && a.Reply.Status == message.Done && !same(agreed, a.Reply) {
 			liars = append(liars, id)
 		}
 	}

@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // silentGroup is a session with four connected members, in whose place the test answers.
@@ -156,7 +156,7 @@ func TestQueryGivesTheLastMemberOnlyTheGrace(t *testing.T) {
 	wait := g.start(func() { got = g.Query(g.ctx, []byte("op"), time.Millisecond) })
 	id := g.asked()
 	for seat := range 3 {
-		g.answer(seat, (&pbft.ReadAnswer{Nonce: id.nonce}).Frame(id.members, seat))
+		g.answer(seat, (&message.ReadAnswer{Nonce: id.nonce}).Frame(id.members, seat))
 	}
 	wait()
 	for seat, a := range got {
@@ -176,7 +176,7 @@ func TestQueryWaitsForASlowHandshake(t *testing.T) {
 	finish()
 	id := g.asked()
 	for seat := range 4 {
-		g.answer(seat, (&pbft.ReadAnswer{Nonce: id.nonce}).Frame(id.members, seat))
+		g.answer(seat, (&message.ReadAnswer{Nonce: id.nonce}).Frame(id.members, seat))
 	}
 	wait()
 	for seat, a := range got {
@@ -192,12 +192,12 @@ func TestSurveyDoesNotTakeBusyForAnOutcome(t *testing.T) {
 	wait := g.start(func() { got = g.Survey(g.ctx, [][]byte{[]byte("op")})[0] })
 	id := g.asked()
 	for seat := range 4 {
-		for _, status := range []pbft.ReplyStatus{pbft.Busy, pbft.Done} {
-			g.answer(seat, (&pbft.Reply{Session: id.session, Number: 1, Status: status}).Frame(id.members, seat))
+		for _, status := range []message.ReplyStatus{message.Busy, message.Done} {
+			g.answer(seat, (&message.Reply{Session: id.session, Number: 1, Status: status}).Frame(id.members, seat))
 		}
 	}
 	wait()
-	if agreed, liars := Agreed(got, 2); agreed == nil || agreed.Status != pbft.Done || len(liars) > 0 {
+	if agreed, liars := Agreed(got, 2); agreed == nil || agreed.Status != message.Done || len(liars) > 0 {
 		t.Errorf("agreed %+v, liars %v", agreed, liars)
 	}
 }
@@ -208,10 +208,10 @@ func TestNewMembersAreAskedAgain(t *testing.T) {
 	wait := g.start(func() { got = g.Probe(g.ctx, nil) })
 	old, first := g.asked().members, g.Members().Placement
 	next := first.Replace(3, placement.Node{Key: auth.NewSigner(testKey(13)).Public(), Address: first.Nodes[3].Address})
-	g.answer(0, (&pbft.Epochs{Closings: []*pbft.Closing{ended(old, next, next.Digest(), 0, 1, 2)}}).Frame(old))
+	g.answer(0, (&message.Epochs{Closings: []*message.Closing{ended(old, next, next.Digest(), 0, 1, 2)}}).Frame(old))
 	id := g.asked()
 	for seat := range 3 {
-		g.answer(seat, (&pbft.Report{Nonce: id.nonce}).Frame(id.members, seat))
+		g.answer(seat, (&message.Report{Nonce: id.nonce}).Frame(id.members, seat))
 	}
 	wait()
 	if id.members.Epoch != 1 || got[0].Report == nil || got[3].Sent {

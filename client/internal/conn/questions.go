@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // Answer is what one node has answered to a question outside a session. The kind of the
@@ -17,10 +17,10 @@ type Answer struct {
 	Failure string        // why the link was not connected at first, if that is known
 	After   time.Duration // from the first sending until the answer came
 
-	Reply    *pbft.Reply // its first outcome, or that it has no space
-	Disputed bool        // it sent two different replies, or a result that its digest denies
-	Read     *pbft.ReadAnswer
-	Report   *pbft.Report
+	Reply    *message.Reply // its first outcome, or that it has no space
+	Disputed bool           // it sent two different replies, or a result that its digest denies
+	Read     *message.ReadAnswer
+	Report   *message.Report
 	control  control.Message
 }
 
@@ -32,10 +32,10 @@ func (a *Answer) arrived() bool {
 // epoch, or over one link.
 type questionID struct {
 	kind    uint8 // of the answer's frame
-	members *pbft.Config
+	members *message.Config
 	link    *transport.Link
-	session pbft.SessionID // of a request
-	nonce   uint64         // or the number of a request
+	session message.SessionID // of a request
+	nonce   uint64            // or the number of a request
 }
 
 // question collects answers. Each node has its own place, so that none can push out another's.
@@ -109,14 +109,14 @@ func (qs *questions) notify() {
 	}
 }
 
-func replyID(cfg *pbft.Config, session pbft.SessionID, number uint64) questionID {
-	return questionID{kind: uint8(pbft.KindReply), members: cfg, session: session, nonce: number}
+func replyID(cfg *message.Config, session message.SessionID, number uint64) questionID {
+	return questionID{kind: uint8(message.KindReply), members: cfg, session: session, nonce: number}
 }
 
-func readID(cfg *pbft.Config, nonce uint64) questionID {
-	return questionID{kind: uint8(pbft.KindReadAnswer), members: cfg, nonce: nonce}
+func readID(cfg *message.Config, nonce uint64) questionID {
+	return questionID{kind: uint8(message.KindReadAnswer), members: cfg, nonce: nonce}
 }
 
-func reportID(cfg *pbft.Config, nonce uint64) questionID {
-	return questionID{kind: uint8(pbft.KindReport), members: cfg, nonce: nonce}
+func reportID(cfg *message.Config, nonce uint64) questionID {
+	return questionID{kind: uint8(message.KindReport), members: cfg, nonce: nonce}
 }

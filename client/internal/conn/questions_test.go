@@ -4,11 +4,11 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
-func done(seq pbft.Seq, digest byte) *pbft.Reply {
-	p := &pbft.Reply{Seq: seq, Status: pbft.Done}
+func done(seq message.Seq, digest byte) *message.Reply {
+	p := &message.Reply{Seq: seq, Status: message.Done}
 	p.Digest[0] = digest
 	return p
 }
@@ -22,14 +22,14 @@ func TestNoteDisputes(t *testing.T) {
 	if note(&a, done(1, 2), 0); !a.Disputed {
 		t.Error("two replies are not disputed")
 	}
-	full := &pbft.Reply{Status: pbft.NoSpace}
+	full := &message.Reply{Status: message.NoSpace}
 	var c Answer
-	for _, p := range []*pbft.Reply{full, done(1, 1), full} {
+	for _, p := range []*message.Reply{full, done(1, 1), full} {
 		if note(&c, p, 0); c.Disputed {
 			t.Fatal("to have no space at first is no lie")
 		}
 	}
-	if c.Reply.Status != pbft.Done {
+	if c.Reply.Status != message.Done {
 		t.Fatalf("answered %v", c.Reply.Status)
 	}
 	var b Answer
@@ -56,12 +56,12 @@ func TestFloodPushesNobodyOut(t *testing.T) {
 	for i := range 1000 {
 		answer(3, 2, byte(i))
 		answer(3, 1, 0)
-		qs.deliver(reportID(nil, 7), 3, Answer{Report: &pbft.Report{Nonce: 7, View: pbft.View(i)}})
+		qs.deliver(reportID(nil, 7), 3, Answer{Report: &message.Report{Nonce: 7, View: message.View(i)}})
 	}
 	for from := range 3 {
 		answer(from, 1, 9) // late, to the question before
 		answer(from, 2, 1)
-		qs.deliver(reportID(nil, 7), from, Answer{Report: &pbft.Report{Nonce: 7}})
+		qs.deliver(reportID(nil, 7), from, Answer{Report: &message.Report{Nonce: 7}})
 	}
 	for id, a := range q.answers {
 		if a.Reply == nil || a.Reply.Number != 2 || a.Disputed != (id == 3) || p.answers[id].Report == nil || p.answers[id].Report.View != 0 {

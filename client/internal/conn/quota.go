@@ -10,7 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // quotaAge bounds the wait for the name of a quota, and the time for which the answer is reused.
@@ -40,7 +40,7 @@ func (s *Keyspace) nameQuota(ctx context.Context, out Outcome) Outcome {
 	}
 	if x.quota != nil {
 		setting := x.quota.Setting()
-		out.Err = &Error{Outcome: pbft.OutcomeNotDone, Err: ErrQuota,
+		out.Err = &Error{Outcome: session.OutcomeNotDone, Err: ErrQuota,
 			Cause: fmt.Sprintf("no space: the keyspaces %q have reached their quota of %s", x.quota.Pattern, setting.Value),
 			Next:  fmt.Sprintf("delete keys and compact, or raise the quota with `tagma config set %s SIZE`; `tagma keyspace ls` shows its use", shell.Word(setting.Name))}
 	}

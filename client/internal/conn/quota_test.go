@@ -5,12 +5,12 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 func TestOneMemberCannotNameAQuota(t *testing.T) {
 	naming := func(pattern string) Answer {
-		return Answer{Read: &pbft.ReadAnswer{Items: []pbft.ReadItem{{Result: codec.Encode(&directory.Quota{Pattern: pattern})}}}}
+		return Answer{Read: &message.ReadAnswer{Items: []message.ReadItem{{Result: codec.Encode(&directory.Quota{Pattern: pattern})}}}}
 	}
 	answers := []Answer{naming("false"), {}, naming("true"), naming("true")}
 	if early, q := agreedQuota(answers[:3], 2), agreedQuota(answers, 2); early != nil || q == nil || q.Pattern != "true" {

@@ -3,7 +3,7 @@ package conn
 import (
 	"time"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // readsPerPing is how many reads of a group pay for one ping to each of its members. A short-lived client sends none.
@@ -25,7 +25,7 @@ func (l *loop) read(k *Call) {
 		return
 	}
 	if k.MaxAge > 0 && !l.s.path.IsMoving() {
-		l.core.AllowStale(pbft.Staleness{Began: k.began, MaxAge: k.MaxAge, Era: l.r.era()})
+		l.core.AllowStale(session.Staleness{Began: k.began, MaxAge: k.MaxAge, Era: l.r.era()})
 	}
 	l.m.reads++
 	if l.m.reads%readsPerPing == 0 || (k.MaxAge > 0 && !l.m.pinged) {
@@ -58,12 +58,12 @@ func (l *loop) shareRoundTrips() {
 }
 
 // instant reads both clocks. Unlike the ticks, they count every stall and every prompt of an SSH agent.
-func (r *Router) instant() pbft.Instant {
+func (r *Router) instant() session.Instant {
 	now := time.Now()
-	return pbft.Instant{Monotonic: now.Sub(r.began), Wall: time.Duration(now.UnixNano())}
+	return session.Instant{Monotonic: now.Sub(r.began), Wall: time.Duration(now.UnixNano())}
 }
 
-// era changes with the routes, and at each call of DiscardHorizons; see pbft.Staleness. The caller holds routing.
+// era changes with the routes, and at each call of DiscardHorizons; see session.Staleness. The caller holds routing.
 func (r *Router) era() uint64 { return r.table.Generation() + r.Discards() }
 
 // DiscardHorizons makes stale reads wait for new quorum reads. It must be called when a write of this client is

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // answersToEnd returns how many equal answers end a stale read. All replicas answer it.
@@ -14,17 +14,17 @@ func (l *loop) answersToEnd(t *testing.T) (count int) {
 	k := &Call{Op: []byte("op"), Read: true, MaxAge: time.Hour, began: l.r.instant(), deadline: 1000, done: make(chan Outcome, 1)}
 	l.start(k)
 	l.flush(l.core)
-	m, err := pbft.Decode(l.m.Config, l.eff.Sends[0].Frame)
+	m, err := message.Decode(l.m.Config, l.eff.Sends[0].Frame)
 	if err != nil {
 		t.Fatal(err)
 	}
 	q, _ := m.Read()
-	item := pbft.ReadItem{Kind: pbft.ReadRows, Full: true, Result: []byte("rows"), Digest: pbft.ResultDigest([]byte("rows"))}
+	item := message.ReadItem{Kind: message.ReadRows, Full: true, Result: []byte("rows"), Digest: message.ResultDigest([]byte("rows"))}
 	for from := range l.m.Config.Members {
 		if len(k.done) == 0 {
 			count++
 		}
-		l.answers = []readAnswer{{from, &pbft.ReadAnswer{Nonce: q.Nonce, Seq: 10, Items: []pbft.ReadItem{item}}}}
+		l.answers = []readAnswer{{from, &message.ReadAnswer{Nonce: q.Nonce, Seq: 10, Items: []message.ReadItem{item}}}}
 		l.step(l.core, 0, nil)
 	}
 	return count

@@ -7,18 +7,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 func TestOpenRefusesInvalidOptions(t *testing.T) {
 	for want, edit := range map[string]func(*Options){
-		"keyspace":      func(o *Options) { o.Keyspace = strings.Repeat("k", pbft.MaxKeyspace+1) },
+		"keyspace":      func(o *Options) { o.Keyspace = strings.Repeat("k", message.MaxKeyspace+1) },
 		"the trust age": func(o *Options) { o.TrustAge = -time.Hour },
 	} {
 		o := testOptions(t, testGenesis(4))
@@ -42,7 +43,7 @@ func TestKeyspaceIsUnusableAfterTheTrustAge(t *testing.T) {
 }
 
 func TestWriteThatLosesItsPermissionMayStillExecute(t *testing.T) {
-	for read, want := range map[bool]pbft.Outcome{false: pbft.OutcomeUnknown, true: pbft.OutcomeNotDone} {
+	for read, want := range map[bool]session.Outcome{false: session.OutcomeUnknown, true: session.OutcomeNotDone} {
 		l := testLoop(t)
 		k := &Call{Op: []byte("op"), Read: read, deadline: 1000, done: make(chan Outcome, 1)}
 		l.send(t, k)

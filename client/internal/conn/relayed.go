@@ -5,11 +5,11 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // Relays returns the nodes through which to ask the members, or none while the client talks to them itself.

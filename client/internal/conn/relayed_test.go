@@ -3,9 +3,9 @@ package conn
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func TestRelayCannotForgeOrReuseAnAnswer(t *testing.T) {

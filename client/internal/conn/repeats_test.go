@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // repeats returns the members to which a loop repeats its request within 500 ms, which is before a blind repeat.
 func (l *loop) repeats() (seats []int) {
-	for now := range pbft.Ticks(50) {
+	for now := range message.Ticks(50) {
 		l.step(l.core, now, nil)
 		for _, s := range l.eff.Sends {
 			seats = append(seats, s.To)
@@ -26,7 +26,7 @@ func firstRepeatGoesTo(t *testing.T, l *loop, seat int, sign func()) {
 	l.send(t, &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)})
 	l.r.sendRequests()
 	sign()
-	if got := l.repeats(); len(got) == 0 || got[0] != seat || slices.Contains(got, pbft.ToAll) {
+	if got := l.repeats(); len(got) == 0 || got[0] != seat || slices.Contains(got, message.ToAll) {
 		t.Errorf("the request is repeated to %v, want first to %d", got, seat)
 	}
 }
@@ -36,7 +36,7 @@ func TestRenewalOfAnUnknownLeaseIsRepeatedWithoutASignOfLoss(t *testing.T) {
 	for kind, want := range map[KeepAlives]bool{UntimedKeepAlives: true, TimedKeepAlives: false} {
 		l := newLoop(testLoop(t).r.Bind(Binding{Keyspace: "k", KeepAlives: kind}))
 		l.send(t, &Call{Op: []byte("renew"), deadline: 500, done: make(chan Outcome, 1)})
-		if got := l.repeats(); slices.Contains(got, pbft.ToAll) != want {
+		if got := l.repeats(); slices.Contains(got, message.ToAll) != want {
 			t.Errorf("a renewal of kind %d is repeated to %v", kind, got)
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/session"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
 )
 
 // refusalTime is how long nodes must refuse the key's connections before calls fail.
@@ -81,7 +81,7 @@ func (l *loop) enforce() {
 func (k *Call) abandoned(sent bool) *Error {
 	switch {
 	case k.denial != nil && sent && (!k.Read || k.MayWrite):
-		return &Error{Outcome: pbft.OutcomeUnknown, Err: k.denial.Err, Cause: k.denial.Cause, Next: UnknownAdvice + "; " + k.denial.Next}
+		return &Error{Outcome: session.OutcomeUnknown, Err: k.denial.Err, Cause: k.denial.Cause, Next: UnknownAdvice + "; " + k.denial.Next}
 	case k.denial != nil:
 		return k.denial
 	case sent:

@@ -11,7 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -104,7 +104,7 @@ func (s *routeCache) succeed(from *files.Genesis, to files.Lineage) {
 	}
 }
 
-func (s *routeCache) saveEpochs(chain []*pbft.Closing) {
+func (s *routeCache) saveEpochs(chain []*message.Closing) {
 	if dir := s.dir; dir != "" && (len(chain) > s.epochs || s.epochsLost.Load()) {
 		s.epochs = len(chain)
 		s.epochsFile.start(&s.writing, func() { s.epochsLost.Store(files.WriteEpochs(dir, chain) != nil) })

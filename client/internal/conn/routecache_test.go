@@ -10,11 +10,11 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/failpoint"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/allocs"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // FuzzCacheFiles checks that corrupt files give a client neither routes nor trust.
@@ -54,7 +54,7 @@ func onEpochsWrite(t *testing.T, step func() error) (cache *routeCache, stored f
 func TestSlowDiskHoldsUpNoChangeOfMembers(t *testing.T) {
 	writing, disk := make(chan struct{}, 1), make(chan struct{})
 	cache, stored := onEpochsWrite(t, func() error { tell(writing); <-disk; return nil })
-	chain := []*pbft.Closing{{}, {}, {}}
+	chain := []*message.Closing{{}, {}, {}}
 	cache.saveEpochs(chain[:1]) // its caller holds the lock that all calls need
 	<-writing
 	cache.saveEpochs(chain[:2])
@@ -74,7 +74,7 @@ func TestSlowDiskHoldsUpNoChangeOfMembers(t *testing.T) {
 func TestFailedWriteOfEpochsIsRepeated(t *testing.T) {
 	failure := errors.New("no space left")
 	cache, stored := onEpochsWrite(t, func() error { return failure })
-	chain := []*pbft.Closing{{}}
+	chain := []*message.Closing{{}}
 	if cache.saveEpochs(chain); cache.awaitEpochs() || stored() {
 		t.Fatal("a write that has failed counts as done")
 	}
@@ -91,8 +91,8 @@ func TestFailedWriteOfEpochsIsRepeated(t *testing.T) {
 func TestConfirmationIsNotAheadOfTheEpochs(t *testing.T) {
 	for _, failure := range []error{nil, errors.New("no space left")} {
 		cache, stored := onEpochsWrite(t, func() error { return failure })
-		cache.saveEpochs([]*pbft.Closing{{}})
-		cache.saveConfirmation(cache.dir, &pbft.Config{Epoch: 1}, time.Now(), 1)
+		cache.saveEpochs([]*message.Closing{{}})
+		cache.saveConfirmation(cache.dir, &message.Config{Epoch: 1}, time.Now(), 1)
 		if _, err := os.Stat(filepath.Join(cache.dir, files.ConfirmedFile)); stored() != (failure == nil) || stored() != (err == nil) {
 			t.Errorf("with the failure %v, the epochs are stored: %t; the confirmation: %v", failure, stored(), err)
 		}

@@ -7,12 +7,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // Tick is the unit of the protocol's clock.
@@ -133,7 +133,7 @@ func (r *Router) run() {
 	defer ticker.Stop()
 	defer sweep.Stop()
 	defer linger.Stop()
-	for period, heardAt := pbft.Ticks(1), r.now(); ; {
+	for period, heardAt := message.Ticks(1), r.now(); ; {
 		wake, wait := r.round()
 		if !wake {
 			if period != 0 {
@@ -170,7 +170,7 @@ const (
 )
 
 // sleep waits until the next round is due.
-func (r *Router) sleep(ticks, linger, sweep <-chan time.Time, heardAt pbft.Ticks) waking {
+func (r *Router) sleep(ticks, linger, sweep <-chan time.Time, heardAt message.Ticks) waking {
 	var probed <-chan struct{}
 	for {
 		select {
@@ -198,7 +198,7 @@ func (r *Router) sleep(ticks, linger, sweep <-chan time.Time, heardAt pbft.Ticks
 // clockPeriod returns after how many ticks the loops next get the time. While nothing but time happens, that
 // is a quarter of the wait so far: the clients of a process would otherwise use up its CPU when the cluster is
 // slow. Deadlines are kept to the tick.
-func (r *Router) clockPeriod(heardAt pbft.Ticks) pbft.Ticks {
+func (r *Router) clockPeriod(heardAt message.Ticks) message.Ticks {
 	now := r.now()
 	period := min((now-heardAt)/4, maxClockPeriod)
 	if period <= 1 {

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 func TestClockSlowsDownButKeepsDeadlines(t *testing.T) {
@@ -15,7 +15,7 @@ func TestClockSlowsDownButKeepsDeadlines(t *testing.T) {
 		const now = 1000
 		sent, held := &Call{}, &Call{}
 		r := &Router{began: sshagent.Now().Add(-now * Tick), active: []*loop{{calls: map[uint64]*Call{1: sent}, held: []*Call{held}}}}
-		for _, c := range []struct{ waited, sentLeft, heldLeft, want pbft.Ticks }{
+		for _, c := range []struct{ waited, sentLeft, heldLeft, want message.Ticks }{
 			{7, 500, 500, 1},
 			{40, 500, 500, 10},
 			{900, 500, 500, maxClockPeriod},

@@ -1,10 +1,10 @@
 package conn
 
 import (
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Each session signs its own requests, but in a table a round sends requests of many sessions, which can share
@@ -42,7 +42,7 @@ func (r *Router) sessionSigner() auth.Signer {
 type outgoingRequests []outgoingRequest
 
 type outgoingRequest struct {
-	pbft.Send
+	message.Send
 	loop *loop
 }
 

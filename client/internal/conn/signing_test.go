@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 type countingSigner struct {
@@ -67,17 +67,17 @@ func TestRequestsOfARoundShareASignature(t *testing.T) {
 	}
 }
 
-func requireSigned(t *testing.T, cfg *pbft.Config, raw []byte) {
+func requireSigned(t *testing.T, cfg *message.Config, raw []byte) {
 	t.Helper()
 	f, err := wire.Decode(raw)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := pbft.Decode(cfg, f)
+	m, err := message.Decode(cfg, f)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := pbft.NewOpener(cfg, auth.Ed25519{}).Open(m); err != nil {
+	if _, err := message.NewOpener(cfg, auth.Ed25519{}).Open(m); err != nil {
 		t.Error(err)
 	}
 }

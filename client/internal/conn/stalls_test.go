@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 func TestClockLeavesOutStalls(t *testing.T) {
@@ -40,13 +40,13 @@ func TestClockLeavesOutStalls(t *testing.T) {
 func TestStallDoesNotOutlastAContext(t *testing.T) {
 	for name, x := range map[string]struct {
 		read, started, sent bool
-		outcome             pbft.Outcome
+		outcome             session.Outcome
 		cause               string
 	}{
-		"a write without links": {outcome: pbft.OutcomeNotDone, cause: "not sent: "},
-		"a write in the queue":  {started: true, outcome: pbft.OutcomeNotDone, cause: "not sent in time"},
-		"a write in flight":     {started: true, sent: true, outcome: pbft.OutcomeUnknown, cause: "timed out"},
-		"a read in flight":      {read: true, started: true, sent: true, outcome: pbft.OutcomeNotDone, cause: "timed out"},
+		"a write without links": {outcome: session.OutcomeNotDone, cause: "not sent: "},
+		"a write in the queue":  {started: true, outcome: session.OutcomeNotDone, cause: "not sent in time"},
+		"a write in flight":     {started: true, sent: true, outcome: session.OutcomeUnknown, cause: "timed out"},
+		"a read in flight":      {read: true, started: true, sent: true, outcome: session.OutcomeNotDone, cause: "timed out"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := testLoop(t)

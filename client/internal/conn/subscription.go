@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Subscription runs a subscription.Subscriber on the links to the present members of a keyspace. The
@@ -34,10 +34,10 @@ type Subscription struct {
 	mu       sync.Mutex // taken after Router.routing
 	core     *subscription.Subscriber
 	timer    *time.Timer
-	alarm    pbft.Ticks // for which timer is set; 0: it is not
-	connects []uint64   // by seat: Peer.connects as last seen
-	accused  []int      // seats, until check records them
-	behind   bool       // the next check asks for later epochs
+	alarm    message.Ticks // for which timer is set; 0: it is not
+	connects []uint64      // by seat: Peer.connects as last seen
+	accused  []int         // seats, until check records them
+	behind   bool          // the next check asks for later epochs
 }
 
 // WatchCounts are what the watches of all keyspaces of a client have done.
@@ -305,7 +305,7 @@ func (ss *subscriptions) remove(x *Subscription) {
 
 // of returns the subscription whose nonce a frame has, or nil.
 func (ss *subscriptions) of(f *wire.Frame) *Subscription {
-	if kind := f.Kind; kind != subscription.Kind && kind != control.Kind && pbft.Kind(kind) != pbft.KindReadAnswer {
+	if kind := f.Kind; kind != subscription.Kind && kind != control.Kind && message.Kind(kind) != message.KindReadAnswer {
 		return nil
 	}
 	body := wire.NewReader(f.Body)

@@ -5,20 +5,21 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // successorOf returns the genesis of a restore of the router's cluster, and its routes.
 func successorOf(t *testing.T, r *Router, complete bool) (files.Lineage, *route.Table) {
 	g := testGenesis(4)
 	g.Created, g.Operators, g.Nodes[3].Address = "2026-11-25T10:00:00Z", []string{publicHex(101)}, "127.0.0.1:7500"
-	g.Recover(r.Genesis().ID(), pbft.Checkpoint{Seq: 7})
+	g.Recover(r.Genesis().ID(), message.Checkpoint{Seq: 7})
 	g.Recovered.Complete = complete
 	g.Sign(auth.NewSigner(testKey(101)))
 	return files.Lineage{g}, route.NewTable(testOptions(t, g).Known, auth.Ed25519{})
@@ -68,7 +69,7 @@ func TestSentWritesAreNotRepeatedInASuccessor(t *testing.T) {
 		if len(sent.done) == 0 {
 			t.Fatal("the write that was sent goes on")
 		}
-		if e, _ := errors.AsType[*Error]((<-sent.done).Err); e == nil || e.Outcome != pbft.OutcomeUnknown {
+		if e, _ := errors.AsType[*Error]((<-sent.done).Err); e == nil || e.Outcome != session.OutcomeUnknown {
 			t.Errorf("the write that was sent ends with %v", e)
 		}
 		if len(l.held) != 2 || l.held[0] != queued || l.held[1] != read || len(l.calls)+len(l.over) > 0 {

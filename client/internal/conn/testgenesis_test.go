@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 func testKey(i int) ed25519.PrivateKey {
@@ -22,7 +22,7 @@ func publicHex(i int) string {
 
 func testGenesis(n int) *files.Genesis {
 	g := &files.Genesis{Format: 1, Name: "täst & <co>", Created: "2026-11-24T10:00:00Z", Protocol: 1,
-		Clients: []string{publicHex(100)}, Params: files.NewGenesisParams(pbft.Defaults())}
+		Clients: []string{publicHex(100)}, Params: files.NewGenesisParams(message.Defaults())}
 	for i := range n {
 		g.Nodes = append(g.Nodes, files.GenesisNode{ID: i, Key: publicHex(i), Address: fmt.Sprintf("127.0.0.1:%d", 7400+i), Zone: "z"})
 	}

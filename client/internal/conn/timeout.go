@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // sooner is a context whose deadline is for Do alone: it needs no timer.
@@ -45,7 +46,7 @@ func (r *Router) WithDefault(ctx context.Context, timeout time.Duration) (contex
 }
 
 // deadlines returns a call's deadline and limit.
-func (r *Router) deadlines(ctx context.Context) (deadline, limit pbft.Ticks) {
+func (r *Router) deadlines(ctx context.Context) (deadline, limit message.Ticks) {
 	s, soon := ctx.(sooner)
 	if soon {
 		ctx = s.Context
@@ -67,23 +68,23 @@ func (r *Router) deadlines(ctx context.Context) (deadline, limit pbft.Ticks) {
 func (l *loop) timedOut(k *Call, sent bool) *Error {
 	switch {
 	case sent:
-		return l.failure(k, pbft.Completion{Outcome: pbft.OutcomeUnknown})
+		return l.failure(k, session.Completion{Outcome: session.OutcomeUnknown})
 	case k.token == 0:
 		return l.notSent()
 	case k.Read:
-		return l.failure(k, pbft.Completion{Outcome: pbft.OutcomeNotDone, Status: pbft.Refused})
+		return l.failure(k, session.Completion{Outcome: session.OutcomeNotDone, Status: message.Refused})
 	}
-	return l.failure(k, pbft.Completion{Outcome: pbft.OutcomeNotDone, Status: pbft.Busy})
+	return l.failure(k, session.Completion{Outcome: session.OutcomeNotDone, Status: message.Busy})
 }
 
 // elapsed leaves out the time that the process has waited for an SSH agent, or for a CPU.
 func (r *Router) elapsed() time.Duration { return r.stalls.subtractFrom(sshagent.Now().Sub(r.began)) }
 
-func (r *Router) now() pbft.Ticks { return pbft.Ticks(r.elapsed() / Tick) }
+func (r *Router) now() message.Ticks { return message.Ticks(r.elapsed() / Tick) }
 
-func (r *Router) ticksAt(t time.Time) pbft.Ticks {
+func (r *Router) ticksAt(t time.Time) message.Ticks {
 	if d := r.elapsed() + time.Until(t); d > 0 {
-		return pbft.Ticks((d + Tick - 1) / Tick)
+		return message.Ticks((d + Tick - 1) / Tick)
 	}
 	return 0
 }

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // Ten large calls wait for a cluster that answers one every 4 s, with a timeout of 5 s.
@@ -16,7 +16,7 @@ func TestTimeoutDoesNotCountTheQueue(t *testing.T) {
 		deadline      time.Duration // 0: none
 		soon          bool
 		answers, sent int
-		end           pbft.Ticks
+		end           message.Ticks
 	}{
 		"the caller waits":          {soon: true, answers: 10, sent: 10, end: 4000},
 		"until its deadline":        {soon: true, deadline: 10 * time.Second, answers: 10, sent: 2, end: 1000},
@@ -38,19 +38,19 @@ func TestTimeoutDoesNotCountTheQueue(t *testing.T) {
 				k.deadline, k.limit = l.r.deadlines(ctx)
 				l.start(k)
 			}
-			var last *pbft.Request
-			sent, now := 0, pbft.Ticks(0)
+			var last *message.Request
+			sent, now := 0, message.Ticks(0)
 			for {
 				var replies []reply
 				for from := 0; from < 2 && now%400 == 0 && last != nil && sent <= x.answers; from++ {
-					replies = append(replies, reply{from, &pbft.Reply{Session: last.Session, Number: last.Number, Full: true, Digest: pbft.ResultDigest(nil)}})
+					replies = append(replies, reply{from, &message.Reply{Session: last.Session, Number: last.Number, Full: true, Digest: message.ResultDigest(nil)}})
 				}
 				if l.step(l.core, now, replies); len(l.calls) == 0 {
 					break
 				}
 				l.postpone(now)
 				if l.flush(l.core); len(l.eff.Sends) > 0 {
-					m, _ := pbft.Decode(l.s.Members().Config, l.eff.Sends[0].Frame)
+					m, _ := message.Decode(l.s.Members().Config, l.eff.Sends[0].Frame)
 					last, _ = m.Request()
 					sent++
 				}

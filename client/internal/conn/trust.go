@@ -10,7 +10,8 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 const trustPoll = time.Second // between checks of the wall clock, and failed confirmations
@@ -28,7 +29,7 @@ func (t *trust) check() *Error {
 	if t.age == 0 || t.elapsed() <= t.age {
 		return nil
 	}
-	return &Error{Outcome: pbft.OutcomeNotDone, Err: ErrTrustExpired,
+	return &Error{Outcome: session.OutcomeNotDone, Err: ErrTrustExpired,
 		Next:  "copy the files " + files.EpochsFile + " and " + files.ConfirmedFile + " from an up-to-date client directory that you trust, or connect once with a longer trust age",
 		Cause: fmt.Sprintf("%v: it was last confirmed %v ago, and the trust age is %v", ErrTrustExpired, t.elapsed().Round(time.Second), t.age)}
 }
@@ -94,7 +95,7 @@ func (r *Router) confirm() {
 
 // saveConfirmation writes after the epochs file, and not without it. The next client would discard the
 // confirmation of an epoch that it does not know, and its trust would have expired. It needs no lock.
-func (s *routeCache) saveConfirmation(dir string, cfg *pbft.Config, asked time.Time, version uint64) {
+func (s *routeCache) saveConfirmation(dir string, cfg *message.Config, asked time.Time, version uint64) {
 	if dir != "" && s.awaitEpochs() {
 		_ = files.WriteConfirmation(dir, cfg, asked, version) // the directory may be read-only
 	}

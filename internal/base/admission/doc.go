@@ -89,11 +89,11 @@
 //   - node/signatures.go checks requests ahead of the loop, and node/callers.go bounds the routes of replies.
 //   - In package pbft, admission.go limits what one peer may cost, quota.go and loans.go divide the pool among client
 //     keys, shares.go and rivals.go apply the shares to relayed requests, and backpressure.go waits for the store.
-//   - Package host/internal/exec meters execution, and the work that an operation causes after its answer.
+//   - Package internal/host/exec meters execution, and the work that an operation causes after its answer.
 //   - In package host, serve.go, timeshare.go and transfer.go bound state transfer, and readqueue.go the reads that
 //     wait.
 //   - Package subscription bounds the memory and the work of subscriptions.
 //   - In package multihost, messenger.go limits control messages, and pagepace.go makes moves yield to clients.
-//   - In the client, package pbft/internal/session has the shared window and the rules for repeats. Package
+//   - In the client, package internal/session has the shared window and the rules for repeats. Package
 //     client/internal/conn batches operations (batcher.go), and allows for a lack of CPU time (stalls.go).
 package admission

@@ -3,7 +3,7 @@ package admission
 import (
 	"time"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 const (

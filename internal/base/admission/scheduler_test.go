@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // testNode is the Driver and the Inbox of a Scheduler. It notes the numbers of the requests that it gets, and 0 for other frames.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // A client that is alone may have as much under way as it likes; beside another it is

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // Error is a failure with its cause and the next step.
 type Error struct {
-	Outcome pbft.Outcome // OutcomeNotDone or OutcomeUnknown
+	Outcome session.Outcome // OutcomeNotDone or OutcomeUnknown
 	Cause   string
 	Next    string
 	Err     error // what the machine answered, a kv.Code, or what was wrong with a file; may be nil
@@ -26,15 +26,15 @@ func (e *Error) Unwrap() error { return e.Err }
 // may wrap an error with %w.
 func Refuse(next, cause string, args ...any) error {
 	err := fmt.Errorf(cause, args...)
-	return &Error{Outcome: pbft.OutcomeNotDone, Cause: err.Error(), Next: next, Err: errors.Unwrap(err)}
+	return &Error{Outcome: session.OutcomeNotDone, Cause: err.Error(), Next: next, Err: errors.Unwrap(err)}
 }
 
 // Wrap returns an Error that explains err in other words. Its outcome is unknown if
 // that of err is.
 func Wrap(err error, next, cause string, args ...any) error {
-	e := &Error{Outcome: pbft.OutcomeNotDone, Cause: fmt.Sprintf(cause, args...), Next: next, Err: err}
+	e := &Error{Outcome: session.OutcomeNotDone, Cause: fmt.Sprintf(cause, args...), Next: next, Err: err}
 	if Unknown(err) {
-		e.Outcome = pbft.OutcomeUnknown
+		e.Outcome = session.OutcomeUnknown
 	}
 	return e
 }
@@ -42,7 +42,7 @@ func Wrap(err error, next, cause string, args ...any) error {
 // Unknown reports whether err leaves the outcome of an operation open.
 func Unknown(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	return ok && e.Outcome == pbft.OutcomeUnknown
+	return ok && e.Outcome == session.OutcomeUnknown
 }
 
 // UsageError is a command line that cannot be carried out as it stands. The command

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/base/shell"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -57,7 +57,7 @@ func Home(keyspace, table string) (string, *BadName) {
 		return "", &BadName{fmt.Sprintf("%.80q is not a valid table name", table), "use 1 to 64 letters, digits, dots, hyphens and underscores"}
 	}
 	home := keyspace + IndexSuffix + "/" + table + "/"
-	if excess := len(home) + maxShardSuffix - pbft.MaxKeyspace; excess > 0 {
+	if excess := len(home) + maxShardSuffix - message.MaxKeyspace; excess > 0 {
 		return "", &BadName{fmt.Sprintf("the names of the keyspace and the table are %d bytes too long", excess), "shorten one of them"}
 	}
 	return home, nil

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 )
 
 // TableBytes is the memory that the table of an active key takes.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"filippo.io/edwards25519"
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"filippo.io/edwards25519"
 	"filippo.io/edwards25519/field"
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 )
 
 // Verifier verifies signatures by known keys with tables of their multiples: the standard

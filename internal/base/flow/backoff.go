@@ -1,6 +1,6 @@
 package flow
 
-// Duration is a length of time in the caller's unit, such as pbft.Ticks or time.Duration.
+// Duration is a length of time in the caller's unit, such as message.Ticks or time.Duration.
 type Duration interface{ ~int64 | ~uint64 }
 
 // Backoff returns the pause that follows last: twice as long, and between least and most. A last

@@ -1,12 +1,12 @@
 package control
 
 import (
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // MaxAccusations bounds the nodes against which one node keeps an Accusation.
@@ -41,7 +41,7 @@ type Accusation struct {
 	Node         int
 	Group, Epoch uint64
 	Seat         int
-	Charge       pbft.Charge
+	Charge       message.Charge
 	ID           wire.Digest
 	Late         bool   // the holder knew by then that the key was retired, so it does not vouch for the item
 	Time         int64  // Unix milliseconds, by the holder's clock
@@ -57,13 +57,13 @@ type Accusation struct {
 func (a *Accusation) Code(c *codec.Coder) {
 	codec.Numbers(c, &a.Node, &a.Seat)
 	codec.Numbers(c, &a.Group, &a.Epoch, &a.Version)
-	codec.Enum(c, &a.Charge, pbft.ChargeJunk)
+	codec.Enum(c, &a.Charge, message.ChargeJunk)
 	c.Require(a.Charge.Signed() && a.Seat >= 0 && a.Seat < quorum.MaxN)
 	c.Bools(&a.Late)
 	codec.Hash(&a.ID, c)
 	codec.Hash(&a.Key, c)
 	codec.Numbers(c, &a.Time, &a.Renewals)
-	c.Bytes(&a.Proof, pbft.MaxEvidence)
+	c.Bytes(&a.Proof, message.MaxEvidence)
 }
 
 // Ended reports whether a directory shows that operators have removed the node or given it a new key.

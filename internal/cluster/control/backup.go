@@ -3,7 +3,7 @@ package control
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Backup has a group take a checkpoint, whose slot is in the Result. Group 0 also holds
@@ -58,7 +58,7 @@ func (r *Held) Code(c *codec.Coder) {
 	r.Result.Code(c)
 	codec.Numbers(c, &r.LastPart, &r.Move)
 	c.Bools(&r.Locked)
-	c.String(&r.Keyspace, pbft.MaxKeyspace)
-	c.String(&r.Awaited, pbft.MaxKeyspace)
+	c.String(&r.Keyspace, message.MaxKeyspace)
+	c.String(&r.Awaited, message.MaxKeyspace)
 	r.Spare.Code(c)
 }

@@ -1,6 +1,6 @@
 package control
 
-// The beginnings of the pbft.Report.State of a replica whose store is damaged.
+// The beginnings of the message.Report.State of a replica whose store is damaged.
 const (
 	// StoreDamaged begins every such state.
 	StoreDamaged = "its store is damaged"
@@ -8,7 +8,7 @@ const (
 	ItemsLost = StoreDamaged + ", and no peer has "
 )
 
-// The beginnings of the pbft.Report.State of a replica with a pbft.Divergence.
+// The beginnings of the message.Report.State of a replica with a pbft.Divergence.
 const (
 	// StatesDiffer says that the signed roots of a slot rule out a quorum.
 	StatesDiffer = "the replicas' states differ"

@@ -5,16 +5,17 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/codectest"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 func TestInvalidReportsDoNotDecode(t *testing.T) {
 	const most = directory.MaxFigure
-	codectest.Refuses(t, &Accusation{Charge: pbft.ChargeBatch, Seat: quorum.MaxN - 1},
-		&Accusation{}, &Accusation{Charge: pbft.ChargeBatch, Seat: -1}, &Accusation{Charge: pbft.ChargeBatch, Seat: quorum.MaxN})
+	codectest.Refuses(t, &Accusation{Charge: message.ChargeBatch, Seat: quorum.MaxN - 1},
+		&Accusation{}, &Accusation{Charge: message.ChargeBatch, Seat: -1}, &Accusation{Charge: message.ChargeBatch, Seat: quorum.MaxN})
 	codectest.Refuses(t, &Links{Peers: []PeerTraffic{{Peer: Clients}}}, &Links{Peers: []PeerTraffic{{Peer: Clients - 1}}})
 	codectest.Refuses(t, &Locks{List: []Lock{{}}}, &Locks{List: []Lock{{AgeMillis: -1}}})
 	codectest.Refuses(t, &SourceLoad{Load: most}, &SourceLoad{Load: -1}, &SourceLoad{Calls: -1}, &SourceLoad{Load: most + 1}, &SourceLoad{Calls: most + 1})

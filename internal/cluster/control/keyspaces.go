@@ -2,7 +2,7 @@ package control
 
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // TagListKeyspaces is the tag of a ListKeyspaces.

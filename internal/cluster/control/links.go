@@ -2,8 +2,8 @@ package control
 
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // GetLinks asks any node for its Links. Builds that support only protocol 2 drop it.

@@ -2,7 +2,7 @@ package control
 
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // MaxLocks bounds Locks.List.
@@ -37,8 +37,8 @@ func (*Locks) Tag() uint8 { return 112 }
 // Code implements codec.Value.
 func (m *Locks) Code(c *codec.Coder) {
 	codec.List(c, &m.List, MaxLocks, func(l *Lock, c *codec.Coder) {
-		c.String(&l.Keyspace, pbft.MaxKeyspace)
-		c.String(&l.Awaited, pbft.MaxKeyspace)
+		c.String(&l.Keyspace, message.MaxKeyspace)
+		c.String(&l.Awaited, message.MaxKeyspace)
 		codec.Numbers(c, &l.AwaitedGroup)
 		codec.Numbers(c, &l.AgeMillis)
 		c.Require(l.AgeMillis >= 0)

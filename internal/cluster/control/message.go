@@ -2,9 +2,9 @@ package control
 
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Kind is the frame kind of every Message. Builds that do not know it drop the frame.
@@ -44,7 +44,7 @@ type Packet struct {
 	Body  Message
 }
 
-// Code implements codec.Value. The nonce comes first, where pbft.ThreadOf looks for it.
+// Code implements codec.Value. The nonce comes first, where message.ThreadOf looks for it.
 func (p *Packet) Code(c *codec.Coder) {
 	codec.Numbers(c, &p.Nonce)
 	codec.Union(c, &p.Body, messages)
@@ -121,7 +121,7 @@ func (*GetRoute) Tag() uint8 { return 4 }
 
 func (m *GetRoute) Code(c *codec.Coder) {
 	codec.Numbers(c, &m.Epoch)
-	if c.Bytes(&m.Keyspace, pbft.MaxKeyspace); c.Optional(m.Policy != 0) {
+	if c.Bytes(&m.Keyspace, message.MaxKeyspace); c.Optional(m.Policy != 0) {
 		codec.Numbers(c, &m.Policy)
 		c.Require(m.Policy != 0)
 	}
@@ -171,7 +171,7 @@ func (*Refusal) Tag() uint8 { return 6 }
 
 func (m *Refusal) Code(c *codec.Coder) {
 	codec.Enum(c, &m.Reason, reasonEnd)
-	c.Bytes(&m.Keyspace, pbft.MaxKeyspace)
+	c.Bytes(&m.Keyspace, message.MaxKeyspace)
 }
 
 // GetCheckpoint asks a member for its group's Checkpoint.

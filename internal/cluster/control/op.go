@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // opMagic begins an Op. The operations of protocol 1 begin with another byte.
@@ -63,7 +63,7 @@ func PeekOp(raw []byte) (group uint64, tag uint8) {
 }
 
 // PeekRequest is PeekOp for the first operation of a request to the cluster keyspace.
-func PeekRequest(q *pbft.Request) (group uint64, tag uint8) {
+func PeekRequest(q *message.Request) (group uint64, tag uint8) {
 	first := true
 	q.Each(func(op []byte) {
 		if first {
@@ -205,7 +205,7 @@ func (s *Statement) Code(c *codec.Coder) {
 	s.Subject.Code(c)
 	codec.Numbers(c, &s.Number)
 	codec.Hash(&s.Digest, c)
-	limit := pbft.MaxOperation
+	limit := message.MaxOperation
 	if s.Topic == TopicProof {
 		limit = directory.MaxLieProof
 	}

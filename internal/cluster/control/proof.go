@@ -2,10 +2,11 @@ package control
 
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Bounds of a verified read, in bytes.
@@ -28,7 +29,7 @@ type Query struct {
 
 // Code implements codec.Value.
 func (q *Query) Code(c *codec.Coder) {
-	c.Bytes(&q.Keyspace, pbft.MaxKeyspace)
+	c.Bytes(&q.Keyspace, message.MaxKeyspace)
 	codec.Hash(&q.Principal, c)
 	c.Bytes(&q.Op, MaxProvenOp)
 	codec.Numbers(c, &q.Limits.TxnOps, &q.Limits.OperationBytes)

@@ -4,9 +4,9 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Attest hands group 0 the result of a node that has rebuilt a condemned group.
@@ -53,7 +53,7 @@ func (m *Export) Code(c *codec.Coder) {
 	c.Require(m.Size <= MaxExport && m.Offset <= m.Size && uint64(len(m.Bytes)) <= m.Size-m.Offset)
 }
 
-// GetState carries a frame with a pbft.StateFetch to a survivor of a condemned group. The
+// GetState carries a frame with a message.StateFetch to a survivor of a condemned group. The
 // nonce is the seat in whose name it is to answer.
 type GetState struct{ Fetch []byte }
 
@@ -63,7 +63,7 @@ func (*GetState) Tag() uint8 { return 72 }
 // Code implements codec.Value.
 func (m *GetState) Code(c *codec.Coder) { c.Bytes(&m.Fetch, MaxBlob) }
 
-// State carries the frame with the pbft.StateBlob that answers a GetState.
+// State carries the frame with the message.StateBlob that answers a GetState.
 type State struct{ Blob []byte }
 
 // Tag implements Message.

@@ -5,9 +5,10 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // TagRestore is the tag of a Restore, whose result is a RestoreResult.
@@ -49,7 +50,7 @@ func (*Restore) Tag() uint8 { return TagRestore }
 
 // Code implements codec.Value.
 func (x *Restore) Code(c *codec.Coder) {
-	c.Bytes(&x.Keyspace, pbft.MaxKeyspace)
+	c.Bytes(&x.Keyspace, message.MaxKeyspace)
 	codec.Enum(c, &x.Step, restoreStepEnd)
 	codec.Hash(&x.ID, c)
 	codec.Hash(&x.Link, c)

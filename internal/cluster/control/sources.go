@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"cmp"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // MaxSources bounds Sources.Loads.
@@ -76,7 +76,7 @@ func (s *SourceLoad) Code(c *codec.Coder) {
 	codec.Enum(c, &s.Kind, sourceKindEnd)
 	codec.Numbers(c, &s.Group)
 	if s.Kind != SourceGroup && s.Kind != SourceClient {
-		c.String(&s.Keyspace, pbft.MaxKeyspace)
+		c.String(&s.Keyspace, message.MaxKeyspace)
 	}
 	if s.Kind == SourceClient || s.Kind == SourcePair {
 		codec.Hash(&s.Client, c)

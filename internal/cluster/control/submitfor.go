@@ -2,7 +2,7 @@ package control
 
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // SubmitFor asks a member of group 0 to submit an operator's signed proposal in a request of its own.
@@ -16,4 +16,4 @@ type SubmitFor struct {
 func (*SubmitFor) Tag() uint8 { return 150 }
 
 // Code implements codec.Value.
-func (m *SubmitFor) Code(c *codec.Coder) { c.Bytes(&m.Op, pbft.MaxOperation) }
+func (m *SubmitFor) Code(c *codec.Coder) { c.Bytes(&m.Op, message.MaxOperation) }

@@ -4,9 +4,9 @@ import (
 	"cmp"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // MaxUnfinished bounds Unfinished.List.
@@ -58,8 +58,8 @@ func (m *Unfinished) Code(c *codec.Coder) {
 	codec.List(c, &m.List, MaxUnfinished, func(x *OpenTransaction, c *codec.Coder) {
 		c.String(&x.ID, 2*len(wire.Digest{}))
 		codec.Numbers(c, &x.Deadline)
-		c.String(&x.Keyspace, pbft.MaxKeyspace)
-		c.String(&x.Awaited, pbft.MaxKeyspace)
+		c.String(&x.Keyspace, message.MaxKeyspace)
+		c.String(&x.Awaited, message.MaxKeyspace)
 		c.Bools(&x.Committed)
 	})
 	c.Bools(&m.More)

@@ -1,10 +1,10 @@
 package control
 
 import (
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // Enable starts an upgrade from protocol 2 or later. Only group 0 executes it. Without

@@ -1,6 +1,6 @@
 package control
 
-import "github.com/tagma-db/tagma/wire"
+import "github.com/tagma-db/tagma/internal/base/wire"
 
 const (
 	// MaxKeyspacesListed bounds the keyspaces of a KeyspacePage.

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 var firstPositions = directory.Ranges{{Hi: 8}}
@@ -205,7 +205,7 @@ func (f *fixture) condemnGroupOne() *directory.Refound { return f.condemn(1) }
 func (f *fixture) condemn(group uint64) *directory.Refound {
 	f.must(f.Run(&directory.Condemn{Group: group}))
 	g := f.Group(group)
-	x := &directory.Refound{Group: group, Successor: g.Successor, Nodes: []int{0, 1, 2, 3}, Base: pbft.Checkpoint{Seq: 1}, Ranges: g.Ranges}
+	x := &directory.Refound{Group: group, Successor: g.Successor, Nodes: []int{0, 1, 2, 3}, Base: message.Checkpoint{Seq: 1}, Ranges: g.Ranges}
 	for id := 1; id <= 3; id++ {
 		x.Fences = append(x.Fences, directory.Signature{Key: key(id), Bytes: signer(id).Sign(directory.FenceStatement(group, g.Successor, g.Origin))})
 	}

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // MaxHold bounds how long one request of a backup holds off moves, in milliseconds.
@@ -83,7 +83,7 @@ func (m Manifest) Check() error {
 }
 
 // Verify returns the checkpoint, if it was certified in or after the epoch that g records.
-func (x *Saved) Verify(cluster *pbft.Config, g *Group, v auth.Verifier) (*pbft.Stable, error) {
+func (x *Saved) Verify(cluster *message.Config, g *Group, v auth.Verifier) (*message.Stable, error) {
 	e := g.Origin.Epoch(cluster, g.ID).Follow(x.Closings, v)
 	if !g.Precedes(e) || x.Certificate.Epoch != e.Config.Epoch {
 		return nil, ErrUnproven

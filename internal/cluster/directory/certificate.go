@@ -5,19 +5,19 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 )
 
 // Epoch is a configuration of a group with the proof that it follows from the first.
 type Epoch struct {
-	Config  *pbft.Config
+	Config  *message.Config
 	Members *placement.Configuration
-	Chain   []*pbft.Closing // of all earlier epochs, oldest first
+	Chain   []*message.Closing // of all earlier epochs, oldest first
 }
 
 // Follow applies closings and returns the last epoch that verifies. Each must be
@@ -42,7 +42,7 @@ func (e Epoch) Follow(x Closings, v auth.Verifier) *Epoch {
 }
 
 // After is Follow with real signatures; closings[0] closes epoch number first.
-func (e Epoch) After(first uint64, closings []*pbft.Closing) *Epoch {
+func (e Epoch) After(first uint64, closings []*message.Closing) *Epoch {
 	return e.Follow(Closings{first, closings}, auth.Ed25519{})
 }
 
@@ -59,20 +59,20 @@ func (e Epoch) Since(first uint64) (x Closings, more bool) {
 // Closings are the unverified ends of consecutive epochs.
 type Closings struct {
 	First uint64 // the epoch that List[0] closes
-	List  []*pbft.Closing
+	List  []*message.Closing
 }
 
 // Code implements codec.Value.
 func (x *Closings) Code(c *codec.Coder) {
 	codec.Numbers(c, &x.First)
-	codec.List(c, &x.List, 1<<18, func(closing **pbft.Closing, c *codec.Coder) {
+	codec.List(c, &x.List, 1<<18, func(closing **message.Closing, c *codec.Coder) {
 		var w wire.Writer
 		if !c.Reading() {
 			(*closing).Encode(&w)
 		}
 		if c.Bytes(&w.B, wire.MaxFrame); c.Reading() {
 			r := wire.NewReader(w.B)
-			*closing = pbft.DecodeClosing(&r)
+			*closing = message.DecodeClosing(&r)
 			c.Require(r.Done() == nil)
 		}
 	})
@@ -102,7 +102,7 @@ var ErrUnproven = errors.New("the answer does not match a certified checkpoint")
 // Certificate proves a group's record at a stable checkpoint.
 type Certificate struct {
 	Epoch  uint64
-	Stable []byte // pbft.Stable.Encode; nil: there is no certificate
+	Stable []byte // message.Stable.Encode; nil: there is no certificate
 	Record []byte
 	Path   []byte // from the record to the state root
 }
@@ -124,7 +124,7 @@ func (x *Certificate) Summary() (s Summary) {
 }
 
 // Verify checks the certificate against a configuration or one before it.
-func (x *Certificate) Verify(cfg *pbft.Config, v auth.Verifier) (*pbft.Stable, error) {
+func (x *Certificate) Verify(cfg *message.Config, v auth.Verifier) (*message.Stable, error) {
 	if cfg = cfg.At(x.Epoch); cfg == nil || cfg.Epoch != x.Epoch {
 		return nil, ErrUnproven
 	}
@@ -140,7 +140,7 @@ func (x *Certificate) Verify(cfg *pbft.Config, v auth.Verifier) (*pbft.Stable, e
 
 // Stamp verifies a certificate of group 0 and returns its directory. Only the newest
 // known epoch and the one before count, so that long-retired keys prove nothing.
-func (x *Certificate) Stamp(newest *pbft.Config, v auth.Verifier) (Stamp, error) {
+func (x *Certificate) Stamp(newest *message.Config, v auth.Verifier) (Stamp, error) {
 	stamp := x.Summary().Directory
 	if _, err := x.Verify(newest, v); err != nil || x.Epoch+1 < newest.Epoch || stamp.Version == 0 {
 		return Stamp{}, ErrUnproven

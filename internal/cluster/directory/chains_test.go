@@ -6,11 +6,12 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // groupAfter returns group 0 once other keys have taken its first seats.
@@ -30,15 +31,15 @@ func TestChainFollowsOnlySignedSuccessors(t *testing.T) {
 	unsigned.Next, garbled.Next = groupAfter(102).Epoch.Chain[0].Next, []byte("junk")
 	for name, x := range map[string]struct {
 		from *directorytest.Group
-		list []*pbft.Closing
+		list []*message.Closing
 		want uint64
 	}{
 		"the whole chain":            {groupAfter(), chain, 2},
 		"a chain that is half known": {groupAfter(100), chain, 2},
 		"a gap":                      {groupAfter(), chain[1:], 0},
 		"another predecessor":        {groupAfter(), sidelong.Epoch.Chain, 0},
-		"members that nobody signed": {groupAfter(), []*pbft.Closing{&unsigned}, 0},
-		"no members":                 {groupAfter(), []*pbft.Closing{&garbled}, 0},
+		"members that nobody signed": {groupAfter(), []*message.Closing{&unsigned}, 0},
+		"no members":                 {groupAfter(), []*message.Closing{&garbled}, 0},
 	} {
 		if got := x.from.Epoch.After(0, x.list).Config.Epoch; got != x.want || len(x.list) == 0 {
 			t.Errorf("%s: epoch %d, want %d", name, got, x.want)

@@ -8,11 +8,12 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 func codeKeyspace(name *[]byte, c *codec.Coder) {
-	c.Bytes(name, pbft.MaxKeyspace)
+	c.Bytes(name, message.MaxKeyspace)
 	c.Require(len(*name) > 0 && !bytes.Equal(*name, pbft.ClusterKeyspace))
 }
 

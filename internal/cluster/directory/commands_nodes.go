@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 )
 
 // maxNodesAtOnce bounds the nodes that one command names.

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // This file records which nodes have provably lied, and what follows for them.
@@ -91,7 +91,7 @@ type Conviction struct {
 type Offence struct {
 	Node   int            // FormerNode if the lie was told in a cluster from which this one was recovered
 	Key    auth.PublicKey // that signed the lie
-	Charge pbft.Charge
+	Charge message.Charge
 	Group  uint64
 }
 
@@ -101,7 +101,7 @@ func (x *Conviction) Code(c *codec.Coder) {
 	codec.Hash(&x.Cluster, c)
 	codec.Numbers(c, &x.Node, &x.ProofBytes)
 	codec.Hash(&x.Key, c)
-	codec.Enum(c, &x.Charge, pbft.ChargeJunk)
+	codec.Enum(c, &x.Charge, message.ChargeJunk)
 	codec.Numbers(c, &x.Time, &x.RemovalSince, &x.EndedAt)
 	codec.Hash(&x.Proof, c)
 	codec.Enum(c, &x.Ending, endingEnd)
@@ -115,7 +115,7 @@ func (x *Conviction) Stands() bool { return x != nil && x.Ending == Standing }
 // TakesAllSeats reports whether the lie needs nobody's word but the liar's own. Only an equivocation does:
 // a wholly corrupt group can certify a false state, a false batch or false members, and so make a correct
 // member sign any of the other kinds. Those cost only the seat in that group.
-func (o Offence) TakesAllSeats() bool { return o.Charge == pbft.ChargeEquivocation }
+func (o Offence) TakesAllSeats() bool { return o.Charge == message.ChargeEquivocation }
 
 // Takes reports whether the lie costs the node its seat in a group.
 func (o Offence) Takes(group uint64) bool { return o.TakesAllSeats() || o.Group == group }
@@ -212,13 +212,13 @@ func (d *Directory) Convict(p *LieProof) error {
 	return nil
 }
 
-// chargeTexts are replicated state, unlike pbft.Charge.String.
-var chargeTexts = [pbft.ChargeJunk]string{
-	pbft.ChargeEquivocation: "equivocation",
-	pbft.ChargeDiverged:     "diverged checkpoint",
-	pbft.ChargeInvalid:      "invalid message",
-	pbft.ChargeNewView:      "invalid new-view",
-	pbft.ChargeBatch:        "invalid batch",
+// chargeTexts are replicated state, unlike message.Charge.String.
+var chargeTexts = [message.ChargeJunk]string{
+	message.ChargeEquivocation: "equivocation",
+	message.ChargeDiverged:     "diverged checkpoint",
+	message.ChargeInvalid:      "invalid message",
+	message.ChargeNewView:      "invalid new-view",
+	message.ChargeBatch:        "invalid batch",
 }
 
 // AddConviction gives a record the next ID and stores it. A recovery calls it for each record of the old

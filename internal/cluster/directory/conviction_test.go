@@ -6,15 +6,15 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/allocs"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // newCourt is a fixture with convictions, in which removals are on.
@@ -34,23 +34,23 @@ func newCourt(t testing.TB) *fixture {
 }
 
 // lie returns a proof against a founder's seat in a group.
-func (f *fixture) lie(charge pbft.Charge, group uint64, node int) *directory.LieProof {
+func (f *fixture) lie(charge message.Charge, group uint64, node int) *directory.LieProof {
 	g := f.Group(group)
 	cfg, seat := g.Config(f.group0.Epoch.Config), slices.Index(g.Seats.Nodes, node)
 	checkpoint := func(seat int, root byte) *wire.Frame {
-		h := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: clusterID, Group: group, Epoch: cfg.Epoch, Author: uint16(seat)}
+		h := wire.Header{Kind: uint8(message.KindCheckpoint), Cluster: clusterID, Group: group, Epoch: cfg.Epoch, Author: uint16(seat)}
 		body := make([]byte, 80)
-		if body[7], body[16] = 1, root; charge == pbft.ChargeInvalid {
+		if body[7], body[16] = 1, root; charge == message.ChargeInvalid {
 			body = body[:3]
 		}
 		return wire.EncodeSigned(h, body, signer(g.Seats.Nodes[seat]).Sign)
 	}
-	e := &pbft.Evidence{Charge: charge, Culprit: seat, Frames: []*wire.Frame{checkpoint(seat, 1)}}
+	e := &message.Evidence{Charge: charge, Culprit: seat, Frames: []*wire.Frame{checkpoint(seat, 1)}}
 	switch charge {
-	case pbft.ChargeEquivocation:
+	case message.ChargeEquivocation:
 		e.Frames = append(e.Frames, checkpoint(seat, 2))
 		slices.SortFunc(e.Frames, func(a, b *wire.Frame) int { x, y := a.Digest(), b.Digest(); return bytes.Compare(x[:], y[:]) })
-	case pbft.ChargeDiverged:
+	case message.ChargeDiverged:
 		for other := range cfg.Members {
 			if other != seat {
 				e.Frames = append(e.Frames, checkpoint(other, 2))
@@ -70,7 +70,7 @@ func (f *fixture) judge(p *directory.LieProof, start directory.EpochStart) error
 	return f.source.Judge(p, o, &start)
 }
 
-func (f *fixture) convict(charge pbft.Charge, group uint64, node int) {
+func (f *fixture) convict(charge message.Charge, group uint64, node int) {
 	f.t.Helper()
 	p := f.lie(charge, group, node)
 	f.must(f.judge(p, directory.EpochStart{}))
@@ -99,7 +99,7 @@ func (f *fixture) reseat(group uint64, nodes ...int) {
 }
 
 func TestProofNeedsEveryKeyToBeCurrent(t *testing.T) {
-	for charge, convicts := range map[pbft.Charge]bool{pbft.ChargeEquivocation: true, pbft.ChargeDiverged: false, pbft.ChargeInvalid: false} {
+	for charge, convicts := range map[message.Charge]bool{message.ChargeEquivocation: true, message.ChargeDiverged: false, message.ChargeInvalid: false} {
 		for _, replaced := range []int{4, 2} {
 			f := newCourt(t)
 			p := f.lie(charge, 1, 4)
@@ -119,20 +119,20 @@ func TestProofMustNameTheRecordedEpoch(t *testing.T) {
 		"base":    func(p *directory.LieProof) { p.Base.Seq++ },
 		"members": func(p *directory.LieProof) { p.Members[0] = key(5) },
 	} {
-		p := f.lie(pbft.ChargeInvalid, 1, 4)
+		p := f.lie(message.ChargeInvalid, 1, 4)
 		if edit(p); !errors.Is(f.judge(p, directory.EpochStart{}), directory.ErrOtherEpoch) {
 			t.Errorf("a proof with another %s is accepted", name)
 		}
 	}
-	old, equivocation := f.lie(pbft.ChargeDiverged, 1, 4), f.lie(pbft.ChargeEquivocation, 1, 4)
+	old, equivocation := f.lie(message.ChargeDiverged, 1, 4), f.lie(message.ChargeEquivocation, 1, 4)
 	before := f.Group(1).Seats.Members
 	f.reseat(1, 5, 2, 3, 4)
-	for _, p := range []*directory.LieProof{old, f.lie(pbft.ChargeInvalid, 1, 4)} {
+	for _, p := range []*directory.LieProof{old, f.lie(message.ChargeInvalid, 1, 4)} {
 		if err := f.judge(p, directory.EpochStart{Before: before}); !errors.Is(err, directory.ErrOtherEpoch) {
 			t.Errorf("%s of epoch %d without a closing: %v", p.Evidence.Charge, p.Evidence.Frames[0].Epoch, err)
 		}
 	}
-	if f.judge(f.lie(pbft.ChargeInvalid, 1, 4), directory.EpochStart{Before: f.Group(1).Seats.Members}) == nil {
+	if f.judge(f.lie(message.ChargeInvalid, 1, 4), directory.EpochStart{Before: f.Group(1).Seats.Members}) == nil {
 		t.Error("an epoch passes for the one before it, and so needs no closing")
 	}
 	f.must(f.judge(equivocation, directory.EpochStart{}))
@@ -140,22 +140,22 @@ func TestProofMustNameTheRecordedEpoch(t *testing.T) {
 
 func TestNodeHasOneProofForEachSeat(t *testing.T) {
 	f := newCourt(t)
-	again := func(charge pbft.Charge, group uint64) {
+	again := func(charge message.Charge, group uint64) {
 		t.Helper()
 		f.refuses("already convicted", func() error { return f.Convict(f.lie(charge, group, 1)) })
 	}
-	f.convict(pbft.ChargeDiverged, 1, 1)
-	again(pbft.ChargeInvalid, 1)
-	f.convict(pbft.ChargeInvalid, 0, 1)
-	f.convict(pbft.ChargeEquivocation, 1, 1)
-	again(pbft.ChargeEquivocation, 0)
+	f.convict(message.ChargeDiverged, 1, 1)
+	again(message.ChargeInvalid, 1)
+	f.convict(message.ChargeInvalid, 0, 1)
+	f.convict(message.ChargeEquivocation, 1, 1)
+	again(message.ChargeEquivocation, 0)
 	old := newFixture(t)
-	old.refuses("has no convictions", func() error { return old.Convict(old.lie(pbft.ChargeEquivocation, 1, 1)) })
+	old.refuses("has no convictions", func() error { return old.Convict(old.lie(message.ChargeEquivocation, 1, 1)) })
 }
 
 func TestConvictionLastsUntilAPardon(t *testing.T) {
 	f := newCourt(t)
-	p := f.lie(pbft.ChargeEquivocation, 1, 4)
+	p := f.lie(message.ChargeEquivocation, 1, 4)
 	f.must(f.Apply(directory.Plan{&directory.SetMembers{Group: 0, Nodes: []int{0, 1, 2, 4}}}))
 	f.must(f.Convict(p))
 	if g := f.Group(0); g.Want != nil || !g.Orders.Step.Drop {
@@ -193,9 +193,9 @@ func TestConvictionLastsUntilAPardon(t *testing.T) {
 
 func TestRemovalsRunInTurnUpToTheLimit(t *testing.T) {
 	f := newCourt(t)
-	f.convict(pbft.ChargeDiverged, 0, 1)
-	f.convict(pbft.ChargeDiverged, 1, 1)
-	f.convict(pbft.ChargeEquivocation, 1, 4)
+	f.convict(message.ChargeDiverged, 0, 1)
+	f.convict(message.ChargeDiverged, 1, 1)
+	f.convict(message.ChargeEquivocation, 1, 4)
 	f.requireRemovals(directory.RemovalDue, directory.RemovalDue, directory.RemovalDue)
 	f.StartRemoval(1)
 	f.requireRemovals(directory.RemovalRunning, directory.RemovalQueued, directory.RemovalAtLimit)
@@ -222,7 +222,7 @@ func TestRemovalsRunInTurnUpToTheLimit(t *testing.T) {
 
 func TestSuccessorOfALiarIsALearner(t *testing.T) {
 	f := newCourt(t)
-	f.convict(pbft.ChargeEquivocation, 1, 4)
+	f.convict(message.ChargeEquivocation, 1, 4)
 	f.SetHealth(4, directory.Down)
 	f.must(f.Apply(directory.Plan{&directory.SetMembers{Group: 1, Nodes: []int{1, 2, 3, 5}}}))
 	if learner, waits := f.Group(1).Learner(); !waits || learner != 5 {
@@ -232,7 +232,7 @@ func TestSuccessorOfALiarIsALearner(t *testing.T) {
 
 func FuzzLieProof(f *testing.F) {
 	court := newCourt(f)
-	for _, charge := range []pbft.Charge{pbft.ChargeEquivocation, pbft.ChargeDiverged, pbft.ChargeInvalid} {
+	for _, charge := range []message.Charge{message.ChargeEquivocation, message.ChargeDiverged, message.ChargeInvalid} {
 		f.Add(codec.Encode(court.lie(charge, 1, 4)))
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
@@ -252,7 +252,7 @@ func FuzzLieProof(f *testing.F) {
 
 func TestProofMustBeOfANodeOfThisCluster(t *testing.T) {
 	f := newCourt(t)
-	foreign, stranger := f.lie(pbft.ChargeEquivocation, 1, 4), f.lie(pbft.ChargeEquivocation, 1, 4)
+	foreign, stranger := f.lie(message.ChargeEquivocation, 1, 4), f.lie(message.ChargeEquivocation, 1, 4)
 	foreign.Evidence.Frames[0].Cluster[0]++
 	stranger.Members[stranger.Evidence.Culprit] = key(20)
 	for name, p := range map[string]*directory.LieProof{"another cluster": foreign, "an unknown key": stranger} {
@@ -264,7 +264,7 @@ func TestProofMustBeOfANodeOfThisCluster(t *testing.T) {
 
 func TestRemovalWaitsForAQuorumAndStopsWithItsSetting(t *testing.T) {
 	f := newCourt(t)
-	f.convict(pbft.ChargeInvalid, 1, 4)
+	f.convict(message.ChargeInvalid, 1, 4)
 	f.StartRemoval(1)
 	f.SetHealth(2, directory.Down)
 	f.SetHealth(3, directory.Down)
@@ -277,7 +277,7 @@ func TestRemovalWaitsForAQuorumAndStopsWithItsSetting(t *testing.T) {
 
 func TestPardonActivatesANodeThatHasAnsweredSinceItsEviction(t *testing.T) {
 	f := newCourt(t)
-	f.convict(pbft.ChargeEquivocation, 1, 4)
+	f.convict(message.ChargeEquivocation, 1, 4)
 	f.SetHealth(4, directory.Down)
 	f.advanceTo(now + f.Policy().Settings.EvictAfter)
 	f.SetHealth(4, directory.Evict)
@@ -293,15 +293,15 @@ func TestPardonActivatesANodeThatHasAnsweredSinceItsEviction(t *testing.T) {
 
 func TestConvictedNodeGetsNoRecordForASeatThatItHasLost(t *testing.T) {
 	f := newCourt(t)
-	late := f.lie(pbft.ChargeInvalid, 1, 1)
-	f.convict(pbft.ChargeInvalid, 0, 1)
+	late := f.lie(message.ChargeInvalid, 1, 1)
+	f.convict(message.ChargeInvalid, 0, 1)
 	f.reseat(1, 5, 2, 3, 4)
 	f.refuses("already convicted", func() error { return f.Convict(late) })
 }
 
 func TestOperatorsDirectChangeEndsAConviction(t *testing.T) {
 	f := newCourt(t)
-	f.convict(pbft.ChargeEquivocation, 0, 3)
+	f.convict(message.ChargeEquivocation, 0, 3)
 	f.must(f.Run(&directory.ChangeOperators{Threshold: 1}))
 	f.must(f.Change(&placement.Change{By: key(operatorA), Next: f.Group(0).Seats.Members.Replace(3, identity(20).Node)}))
 	if x := f.Conviction(1); x.Ending != directory.EndedByReplacement {
@@ -311,7 +311,7 @@ func TestOperatorsDirectChangeEndsAConviction(t *testing.T) {
 
 func TestProofWaitsForTheUpgrade(t *testing.T) {
 	f := newFixture(t)
-	f.refuses("has no convictions", func() error { return f.judge(f.lie(pbft.ChargeEquivocation, 1, 4), directory.EpochStart{}) })
+	f.refuses("has no convictions", func() error { return f.judge(f.lie(message.ChargeEquivocation, 1, 4), directory.EpochStart{}) })
 }
 
 // A request waits for its statements, and the node may have got another key by then.

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func (f *fixture) addNodes(count int) *directory.Update {

@@ -6,7 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // withCondemnedGroup returns a directory in which group 1 has lost nodes 4 to 6, and the
@@ -19,7 +19,7 @@ func withCondemnedGroup(t *testing.T, version int) (*directory.Snapshot, *direct
 		f.Nodes = append(f.Nodes, identity(id))
 	}
 	return preview(t, directory.NewCopy(f, nil, nil).Snapshot, &directory.Condemn{Group: 1}),
-		&directory.Refound{Group: 1, Successor: 2, Nodes: []int{7, 8, 0, 1}, Base: pbft.Checkpoint{Seq: 1}, Ranges: f.Groups[1].Ranges, Destroyed: []int{4, 5, 6}}
+		&directory.Refound{Group: 1, Successor: 2, Nodes: []int{7, 8, 0, 1}, Base: message.Checkpoint{Seq: 1}, Ranges: f.Groups[1].Ranges, Destroyed: []int{4, 5, 6}}
 }
 
 func preview(t *testing.T, s *directory.Snapshot, c directory.Command) *directory.Snapshot {

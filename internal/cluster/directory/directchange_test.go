@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 )
 
 func TestDirectChangeOverridesAPendingStep(t *testing.T) {

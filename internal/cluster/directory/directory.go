@@ -8,10 +8,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Stamp identifies one version of the directory.

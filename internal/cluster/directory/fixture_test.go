@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 )
 
 // Numbers of keys. Nodes use their IDs.

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Founding is the part of a genesis from which the first directory is built.
@@ -30,7 +30,7 @@ type FoundingGroup struct {
 	ID     uint64
 	Nodes  []int // by seat
 	Ranges Ranges
-	Base   pbft.Checkpoint
+	Base   message.Checkpoint
 }
 
 // Check refuses groups that do not cover the hash space exactly once on existing nodes.
@@ -74,7 +74,7 @@ func (f *Founding) FirstStatus(epoch uint64) Status {
 
 // FirstEpoch returns as much of group 0's first epoch as Found needs.
 func (f *Founding) FirstEpoch() *Epoch {
-	first := &Epoch{Config: &pbft.Config{}, Members: &placement.Configuration{}}
+	first := &Epoch{Config: &message.Config{}, Members: &placement.Configuration{}}
 	for _, id := range f.Groups[0].Nodes {
 		first.Members.Nodes = append(first.Members.Nodes, f.Nodes[id].Node)
 	}

@@ -3,11 +3,11 @@ package directory
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Group is the row of one group.
@@ -15,7 +15,7 @@ type Group struct {
 	ID     uint64
 	Origin Origin
 	Seats  Seats  // of the newest epoch that is known to have ordered a slot
-	Offset uint64 // pbft.Config.Offset of that epoch
+	Offset uint64 // message.Config.Offset of that epoch
 	Want   []int  // the nodes that it should end up on; nil: those of Seats
 	Ranges Ranges // that it owns
 	Orders Orders
@@ -39,8 +39,8 @@ func (g *Group) Code(c *codec.Coder) {
 }
 
 // Config returns the recorded epoch as a client needs it, given any configuration of the cluster.
-func (g *Group) Config(cluster *pbft.Config) *pbft.Config {
-	return &pbft.Config{Cluster: cluster.Cluster, Params: cluster.Params, Group: g.ID, Epoch: g.Seats.Members.Epoch, Offset: g.Offset, Members: g.Seats.Members.Keys()}
+func (g *Group) Config(cluster *message.Config) *message.Config {
+	return &message.Config{Cluster: cluster.Cluster, Params: cluster.Params, Group: g.ID, Epoch: g.Seats.Members.Epoch, Offset: g.Offset, Members: g.Seats.Members.Keys()}
 }
 
 // Resizing reports whether a change of members is under way.
@@ -62,7 +62,7 @@ func (g *Group) Involved() []int {
 // Origin is a group's first epoch, from which its closings can be verified.
 type Origin struct {
 	Members *placement.Configuration
-	Base    pbft.Checkpoint // zero unless it started from a recovered state
+	Base    message.Checkpoint // zero unless it started from a recovered state
 }
 
 // Code implements codec.Value.
@@ -73,8 +73,8 @@ func (o *Origin) Code(c *codec.Coder) {
 }
 
 // Epoch returns the first epoch of a group, given any configuration of the cluster.
-func (o Origin) Epoch(cluster *pbft.Config, group uint64) *Epoch {
-	return &Epoch{Members: o.Members, Config: &pbft.Config{Cluster: cluster.Cluster, Params: cluster.Params, Group: group, Members: o.Members.Keys(), Base: o.Base}}
+func (o Origin) Epoch(cluster *message.Config, group uint64) *Epoch {
+	return &Epoch{Members: o.Members, Config: &message.Config{Cluster: cluster.Cluster, Params: cluster.Params, Group: group, Members: o.Members.Keys(), Base: o.Base}}
 }
 
 // Seats is a configuration with the node in each seat.
@@ -105,7 +105,7 @@ func codeMembers(members **placement.Configuration, c *codec.Coder) {
 	if *members != nil {
 		raw = (*members).Encode()
 	}
-	if c.Bytes(&raw, pbft.MaxConfiguration); c.Reading() && raw != nil {
+	if c.Bytes(&raw, message.MaxConfiguration); c.Reading() && raw != nil {
 		var err error
 		*members, err = placement.Decode(raw)
 		c.Require(err == nil)
@@ -127,7 +127,7 @@ func (o *Orders) Code(c *codec.Coder) {
 	c.Bools(&o.Step.Urgent, &o.Step.Drop)
 	o.Move.Code(c)
 	codec.Enum(c, &o.Task.Kind, taskKindEnd)
-	c.Bytes(&o.Task.Keyspace, pbft.MaxKeyspace)
+	c.Bytes(&o.Task.Keyspace, message.MaxKeyspace)
 }
 
 // Step is a change of one seat.

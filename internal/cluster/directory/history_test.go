@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // chronicle is a fixture that keeps a history.
@@ -212,10 +212,10 @@ func TestHistoryStartsWithTheUpgrade(t *testing.T) {
 }
 
 func TestHistorySaysWhichReplicasARemovalTakes(t *testing.T) {
-	for charge, want := range map[pbft.Charge]string{
-		pbft.ChargeEquivocation: "conviction: Other nodes started to take over the replicas of convicted node 3.",
-		pbft.ChargeDiverged:     "conviction: Another node started to take over the replica of convicted node 3 in group 1.",
-		pbft.ChargeInvalid:      "conviction: Another node started to take over the replica of convicted node 3 in group 1.",
+	for charge, want := range map[message.Charge]string{
+		message.ChargeEquivocation: "conviction: Other nodes started to take over the replicas of convicted node 3.",
+		message.ChargeDiverged:     "conviction: Another node started to take over the replica of convicted node 3 in group 1.",
+		message.ChargeInvalid:      "conviction: Another node started to take over the replica of convicted node 3 in group 1.",
 	} {
 		c := newChronicle(t, protocol.V6)
 		c.EnableRemovals(true)

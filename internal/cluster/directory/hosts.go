@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // This file makes a host a fault domain.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/placement"
 )
 
 func TestSpellingsOfAHost(t *testing.T) {

@@ -5,14 +5,15 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/codectest"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func TestInvalidReportsDoNotDecode(t *testing.T) {
@@ -91,14 +92,14 @@ func TestInvalidProofsDoNotDecode(t *testing.T) {
 	start := codec.Encode(&EpochStart{})
 	codectest.RefusesBytes(t, &EpochStart{}, slices.Concat(junk, start[4:]))
 	codectest.RefusesBytes(t, &Closings{}, slices.Concat(make([]byte, 8), []byte{0, 0, 0, 1}, junk))
-	codectest.Refuses(t, &EpochStart{Closing: Closings{List: []*pbft.Closing{{}}}}, &EpochStart{Closing: Closings{List: []*pbft.Closing{{}, {}}}})
+	codectest.Refuses(t, &EpochStart{Closing: Closings{List: []*message.Closing{{}}}}, &EpochStart{Closing: Closings{List: []*message.Closing{{}, {}}}})
 	key := auth.NewSigner(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))).Public()
 	members := &placement.Configuration{Epoch: 1, Nodes: []placement.Node{{Key: key}}}
 	codectest.Refuses(t, &Origin{Members: members}, &Origin{})
 
-	proof := func(charge pbft.Charge, culprit int) *LieProof {
+	proof := func(charge message.Charge, culprit int) *LieProof {
 		frames := []*wire.Frame{wire.Encode(wire.Header{Kind: 1}, nil)}
-		return &LieProof{Evidence: &pbft.Evidence{Charge: charge, Culprit: culprit, Frames: frames}, Members: make([]auth.PublicKey, 4)}
+		return &LieProof{Evidence: &message.Evidence{Charge: charge, Culprit: culprit, Frames: frames}, Members: make([]auth.PublicKey, 4)}
 	}
-	codectest.Refuses(t, proof(pbft.ChargeBatch, 3), &LieProof{}, proof(pbft.ChargeJunk, 3), proof(pbft.ChargeBatch, 4))
+	codectest.Refuses(t, proof(message.ChargeBatch, 3), &LieProof{}, proof(message.ChargeJunk, 3), proof(message.ChargeBatch, 4))
 }

@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft"
 )
 
 // maxMoved is how many groups may change their ranges before the index of owners is rebuilt.

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Bounds of a Policy. Its encoding must fit in one operation.
@@ -83,7 +83,7 @@ func (x *Client) Code(c *codec.Coder) {
 
 func codeRights(c *codec.Coder, rights *Rights, keyspaces *[]string) {
 	codec.Enum(c, rights, rightsEnd)
-	codec.List(c, keyspaces, MaxPatterns, func(s *string, c *codec.Coder) { c.String(s, pbft.MaxKeyspace) })
+	codec.List(c, keyspaces, MaxPatterns, func(s *string, c *codec.Coder) { c.String(s, message.MaxKeyspace) })
 }
 
 // Has reports whether the client, which may be nil, has all of rights.
@@ -235,7 +235,7 @@ func (p *Policy) Check() error {
 	case many && len(raw) > maxPolicyBytes:
 		return errPolicyFull
 	case many && malformed:
-		return fmt.Errorf("a client needs a printable name of at most %d bytes, and has at most %d keyspace patterns of %d bytes each", codec.MaxText, MaxPatterns, pbft.MaxKeyspace)
+		return fmt.Errorf("a client needs a printable name of at most %d bytes, and has at most %d keyspace patterns of %d bytes each", codec.MaxText, MaxPatterns, message.MaxKeyspace)
 	case !many && (malformed || len(p.Clients) > MaxPrincipals):
 		return fmt.Errorf("the policy is limited to %d clients with printable names, %d keyspace patterns each and %d bytes in all", MaxPrincipals, MaxPatterns, maxPolicyBytes)
 	}

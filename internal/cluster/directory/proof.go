@@ -5,17 +5,17 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // MaxLieProof bounds the encoding of a LieProof, in bytes.
-const MaxLieProof = pbft.MaxEvidence + 8<<10
+const MaxLieProof = message.MaxEvidence + 8<<10
 
 // Why a proof does not convict.
 var (
@@ -36,15 +36,15 @@ var (
 
 // LieProof is signed evidence with the epoch in which it was made, so that it can be verified by itself.
 type LieProof struct {
-	Evidence *pbft.Evidence
-	Members  []auth.PublicKey // by seat
-	Offset   uint64           // as in pbft.Config
-	Base     pbft.Checkpoint  // likewise
+	Evidence *message.Evidence
+	Members  []auth.PublicKey   // by seat
+	Offset   uint64             // as in message.Config
+	Base     message.Checkpoint // likewise
 }
 
 // NewLieProof returns the proof for evidence, given a configuration of its epoch or a later one. It is
 // nil if the evidence is only witnessed, or if that epoch is not known.
-func NewLieProof(e *pbft.Evidence, cfg *pbft.Config) *LieProof {
+func NewLieProof(e *message.Evidence, cfg *message.Config) *LieProof {
 	epoch := e.Frames[0].Epoch
 	if cfg = cfg.At(epoch); !e.Charge.Signed() || cfg == nil || cfg.Epoch != epoch || e.Culprit >= len(cfg.Members) {
 		return nil
@@ -61,9 +61,9 @@ func (p *LieProof) Code(c *codec.Coder) {
 	if p.Evidence != nil {
 		raw = p.Evidence.Encode()
 	}
-	if c.Bytes(&raw, pbft.MaxEvidence); c.Reading() {
+	if c.Bytes(&raw, message.MaxEvidence); c.Reading() {
 		var err error
-		p.Evidence, err = pbft.DecodeEvidence(raw)
+		p.Evidence, err = message.DecodeEvidence(raw)
 		c.Require(err == nil && p.Evidence.Charge.Signed() && p.Evidence.Culprit < len(p.Members))
 	}
 }
@@ -78,14 +78,14 @@ func (p *LieProof) Cluster() wire.Digest { return p.Evidence.Frames[0].Cluster }
 func (p *LieProof) Accused() auth.PublicKey { return p.Members[p.Evidence.Culprit] }
 
 // Config returns the epoch that the proof names, given the cluster's parameters.
-func (p *LieProof) Config(params pbft.Params) *pbft.Config {
+func (p *LieProof) Config(params message.Params) *message.Config {
 	f := p.Evidence.Frames[0]
-	return &pbft.Config{Cluster: f.Cluster, Group: f.Group, Epoch: f.Epoch, Offset: p.Offset, Members: p.Members, Params: params, Base: p.Base}
+	return &message.Config{Cluster: f.Cluster, Group: f.Group, Epoch: f.Epoch, Offset: p.Offset, Members: p.Members, Params: params, Base: p.Base}
 }
 
 // Verify checks the evidence against the epoch that the proof names. Copy.Judge also checks that epoch.
-func (p *LieProof) Verify(params pbft.Params, v auth.Verifier) error {
-	return pbft.NewOpener(p.Config(params), v).Verify(p.Evidence)
+func (p *LieProof) Verify(params message.Params, v auth.Verifier) error {
+	return message.NewOpener(p.Config(params), v).Verify(p.Evidence)
 }
 
 func (p *LieProof) sharesSignature() bool {
@@ -94,7 +94,7 @@ func (p *LieProof) sharesSignature() bool {
 
 // reliedOn returns the node keys with which somebody could have forged the proof, or led a correct node to sign it.
 func (p *LieProof) reliedOn() []auth.PublicKey {
-	if charge := p.Evidence.Charge; charge != pbft.ChargeEquivocation && charge != pbft.ChargeDiverged {
+	if charge := p.Evidence.Charge; charge != message.ChargeEquivocation && charge != message.ChargeDiverged {
 		return p.Members // these rest on certificates that the proof does not show
 	}
 	keys := []auth.PublicKey{p.Accused()}
@@ -175,7 +175,7 @@ func (c *Copy) Judge(p *LieProof, o Offence, start *EpochStart) error {
 		g := c.Group(o.Group)
 		epoch := g.Origin.Epoch(cluster, g.ID)
 		if start.Before != nil && start.Before.Digest() == g.Seats.Members.Previous {
-			before := &pbft.Config{Cluster: cluster.Cluster, Params: cluster.Params, Group: g.ID, Epoch: start.Before.Epoch, Members: start.Before.Keys()}
+			before := &message.Config{Cluster: cluster.Cluster, Params: cluster.Params, Group: g.ID, Epoch: start.Before.Epoch, Members: start.Before.Keys()}
 			epoch = Epoch{Config: before, Members: start.Before}.Follow(start.Closing, c.verifier)
 		}
 		if epoch.Members.Digest() != g.Seats.Members.Digest() || epoch.Config.Base != p.Base {

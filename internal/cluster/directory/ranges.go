@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // Space is the number of positions in the hash space.

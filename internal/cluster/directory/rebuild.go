@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // MaxGenesis bounds the bytes of a genesis. That of MaxNodes nodes, with a group for each, has about 600 MiB.
@@ -79,7 +79,7 @@ func (s Ranges) describe() string {
 	return fmt.Sprintf("%d.%02d%% of the hash space", hundredths/100, hundredths%100)
 }
 
-func codeBase(k *pbft.Checkpoint, c *codec.Coder) {
+func codeBase(k *message.Checkpoint, c *codec.Coder) {
 	codec.Numbers(c, &k.Seq)
 	codec.Numbers(c, &k.Time)
 	codec.Hash(&k.Root, c)

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const recoveryPrefix = 'R' // of rows that exist from protocol 3 on
@@ -258,7 +258,7 @@ func withRecovery(list []*Recovery, row Row) []*Recovery {
 type Attestation struct {
 	Group         uint64
 	Basis         wire.Digest // Recovery.Basis
-	Base          pbft.Checkpoint
+	Base          message.Checkpoint
 	Ranges, Empty Ranges
 	Opened, Lossy bool
 	Fences        []Signature

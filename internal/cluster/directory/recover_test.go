@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // lostTwo is the recovery of the fixture's group 1 after the loss of nodes 3 and 4.
@@ -35,7 +35,7 @@ func (f *fixture) attestation() *directory.Attestation {
 	f.publish()
 	s := f.source.Snapshot
 	g := s.Group(1)
-	a := &directory.Attestation{Group: 1, Basis: s.Recovery(1).BasisWith(g, s.Policy, s.Forfeits), Base: pbft.Checkpoint{Seq: 1}}
+	a := &directory.Attestation{Group: 1, Basis: s.Recovery(1).BasisWith(g, s.Policy, s.Forfeits), Base: message.Checkpoint{Seq: 1}}
 	for _, id := range s.Recovery(1).Survivors {
 		a.Fences = append(a.Fences, directory.Signature{Key: key(id), Bytes: signer(id).Sign(directory.FenceStatement(1, g.Successor, g.Origin))})
 	}

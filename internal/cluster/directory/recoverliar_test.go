@@ -6,17 +6,17 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // twoPrepares is the proof that the key of a number has equivocated in a cluster.
 func twoPrepares(cluster wire.Digest, number int) *directory.LieProof {
-	e := &pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: 1}
+	e := &message.Evidence{Charge: message.ChargeEquivocation, Culprit: 1}
 	for digest := range byte(2) {
-		header := wire.Header{Kind: uint8(pbft.KindPrepare), Cluster: cluster, Group: 1, Author: 1}
+		header := wire.Header{Kind: uint8(message.KindPrepare), Cluster: cluster, Group: 1, Author: 1}
 		e.Frames = append(e.Frames, wire.EncodeSigned(header, append(bytes.Repeat([]byte{1}, 47), digest), signer(number).Sign))
 	}
 	p := &directory.LieProof{Evidence: e}

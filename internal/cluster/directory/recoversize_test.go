@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // sizedFixture has group 0 on the first n nodes, and group 1 on the next n.

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Condemned reports whether the group has been given up and waits for a Refound.
@@ -73,7 +73,7 @@ func FenceStatement(group, successor uint64, origin Origin) []byte {
 type Refound struct {
 	Group, Successor uint64
 	Nodes            []int
-	Base             pbft.Checkpoint
+	Base             message.Checkpoint
 	Ranges           Ranges // that the base serves
 	Restored, Empty  Ranges // those of them that come from a backup, and from nowhere
 	Opened           bool   // the group was the target of an undecided move, and had opened

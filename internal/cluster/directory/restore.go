@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // grantLifetime is how long after its approval a restore may begin, in milliseconds.
@@ -93,7 +93,7 @@ type RestoreGrant struct {
 }
 
 func (g *RestoreGrant) code(c *codec.Coder) {
-	if c.String(&g.Target, pbft.MaxKeyspace); g.Target != "" {
+	if c.String(&g.Target, message.MaxKeyspace); g.Target != "" {
 		codec.Hash(&g.ID, c)
 		codec.Hash(&g.Plan, c)
 		c.Bools(&g.Table)

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // approveRestore returns the ID of the approval, and skips its event.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // RestoreTask is a Task in which a group does its part of one phase of a StagedRestore. It

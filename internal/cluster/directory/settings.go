@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Settings are the cluster parameters that operators can change. Times are in milliseconds.
@@ -27,7 +27,7 @@ type Settings struct {
 
 // DefaultSettings returns the settings of a cluster whose genesis names none.
 func DefaultSettings() Settings {
-	return Settings{ViewTimeout: 500, TxnOps: 128, RequestBytes: pbft.MaxOperation, Rebalance: 1, Tolerance: 10,
+	return Settings{ViewTimeout: 500, TxnOps: 128, RequestBytes: message.MaxOperation, Rebalance: 1, Tolerance: 10,
 		ProbeInterval: 10_000, EvictAfter: 30 * 60_000, PageBytes: MaxPageBytes}
 }
 

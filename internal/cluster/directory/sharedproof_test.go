@@ -3,10 +3,10 @@ package directory_test
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // A liar can make this proof against itself. If one correct member of group 0 stated it too, those that
@@ -18,7 +18,7 @@ func TestProofWithASharedSignatureWaitsForTheUpgrade(t *testing.T) {
 	primary := cfg.Primary(0)
 	liar := signer(g.Seats.Nodes[primary])
 
-	request := wire.Header{Kind: uint8(pbft.KindRequest), Cluster: clusterID, Author: wire.NoAuthor}
+	request := wire.Header{Kind: uint8(message.KindRequest), Cluster: clusterID, Author: wire.NoAuthor}
 	noBatch := wire.Encode(request, []byte("one"))
 	wire.SignTogether([]*wire.Frame{noBatch, wire.Encode(request, []byte("another"))}, liar.Sign)
 	var vote wire.Writer
@@ -26,9 +26,9 @@ func TestProofWithASharedSignatureWaitsForTheUpgrade(t *testing.T) {
 	vote.U64(0)
 	vote.U64(1)
 	vote.Raw(digest[:])
-	header := wire.Header{Kind: uint8(pbft.KindPrePrepare), Cluster: clusterID, Group: 1, Epoch: cfg.Epoch, Author: uint16(primary)}
+	header := wire.Header{Kind: uint8(message.KindPrePrepare), Cluster: clusterID, Group: 1, Epoch: cfg.Epoch, Author: uint16(primary)}
 	frames := []*wire.Frame{wire.EncodeSigned(header, vote.B, liar.Sign), noBatch}
-	p := directory.NewLieProof(&pbft.Evidence{Charge: pbft.ChargeBatch, Culprit: primary, Frames: frames}, cfg)
+	p := directory.NewLieProof(&message.Evidence{Charge: message.ChargeBatch, Culprit: primary, Frames: frames}, cfg)
 
 	if f.judge(p, directory.EpochStart{}) == nil {
 		t.Error("a member states the proof before protocol 8")

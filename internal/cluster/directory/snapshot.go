@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft"
 )
 
 // Snapshot is one version of the directory, decoded. It is immutable and safe to share.

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // staged is a directory of two groups, in which the restore of a table is approved.
@@ -108,7 +108,7 @@ func TestStagedRestoreEndsAfterARecovery(t *testing.T) {
 
 		d.must(d.Run(&directory.Condemn{Group: 1}))
 		d.finishTask(0)
-		d.must(d.Run(&directory.Refound{Group: 1, Successor: 2, Nodes: []int{0, 1, 2, 3}, Base: pbft.Checkpoint{Seq: 1}, Ranges: d.Group(1).Ranges, Destroyed: []int{4, 5, 6}}))
+		d.must(d.Run(&directory.Refound{Group: 1, Successor: 2, Nodes: []int{0, 1, 2, 3}, Base: message.Checkpoint{Seq: 1}, Ranges: d.Group(1).Ranges, Destroyed: []int{4, 5, 6}}))
 		d.requirePhase(outcome, 0, 2)
 		if d.finishTask(2); d.Restore().Running() || d.Group(2).Busy() {
 			t.Errorf("the restore is %s, and the new group has %+v", d.Restore().Phase, d.Group(2).Orders.Task)

@@ -3,9 +3,9 @@ package directory
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Report records a newer status of a group, and asks for what follows from it.
@@ -17,7 +17,7 @@ func (d *Directory) Report(id uint64, s Status) {
 	g.Status = s
 	if step := g.Orders.Step; step.Pending() && s.Step >= step.Number {
 		if s.Epoch == step.Next.Members.Epoch {
-			g.Offset = g.Config(&pbft.Config{}).NextOffset(step.Next.Members.Keys())
+			g.Offset = g.Config(&message.Config{}).NextOffset(step.Next.Members.Keys())
 			for _, learner := range without(step.Next.Nodes, g.Seats.Nodes) {
 				d.forget(NodeLearns, uint64(learner))
 			}

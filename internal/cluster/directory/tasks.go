@@ -7,7 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -24,7 +24,7 @@ type taskQueue struct {
 func (q *taskQueue) Code(c *codec.Coder) {
 	codec.List(c, &q.tasks, maxTasks, func(x *RunTask, c *codec.Coder) {
 		codec.Enum(c, &x.Kind, ^TaskKind(0))
-		c.Bytes(&x.Keyspace, pbft.MaxKeyspace)
+		c.Bytes(&x.Keyspace, message.MaxKeyspace)
 	})
 	q.spare.Code(c)
 }

@@ -3,8 +3,8 @@ package directory
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // Alternate reorders seats so that as few neighbours as possible share a zone. The last seat

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Approval holds the signatures of the proposal that founded a recovered cluster.
@@ -107,7 +107,7 @@ type GenesisBase struct {
 }
 
 // NewGenesisBase converts a checkpoint to its genesis form.
-func NewGenesisBase(k pbft.Checkpoint) *GenesisBase {
+func NewGenesisBase(k message.Checkpoint) *GenesisBase {
 	return &GenesisBase{uint64(k.Seq), k.Time, hex.EncodeToString(k.Root[:])}
 }
 

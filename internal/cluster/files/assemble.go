@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // Assemble makes the owners of public parts the nodes, clients and operators of a

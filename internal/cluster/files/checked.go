@@ -3,10 +3,10 @@ package files
 import (
 	"crypto/sha256"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // checkedGenesis is a valid genesis, with what checking it has computed. With a thousand client
@@ -36,9 +36,9 @@ func (g *Genesis) check() error {
 }
 
 // config returns the first configuration of group 0.
-func (c checkedGenesis) config() (*pbft.Config, error) {
+func (c checkedGenesis) config() (*message.Config, error) {
 	g := c.genesis
-	cfg := &pbft.Config{Cluster: c.id, Params: g.Params.Params()}
+	cfg := &message.Config{Cluster: c.id, Params: g.Params.Params()}
 	for _, n := range c.founding.Nodes[:len(g.firstGroup())] {
 		cfg.Members = append(cfg.Members, n.Key)
 	}
@@ -52,7 +52,7 @@ func (c checkedGenesis) config() (*pbft.Config, error) {
 	return cfg, nil
 }
 
-func (c checkedGenesis) firstDirectory(closings []*pbft.Closing) (*directory.Copy, error) {
+func (c checkedGenesis) firstDirectory(closings []*message.Closing) (*directory.Copy, error) {
 	cfg, err := c.config()
 	if err != nil {
 		return nil, err

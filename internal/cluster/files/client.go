@@ -9,7 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // FindClient returns the client directory for dir: dir/client, or dir itself.
@@ -42,7 +42,7 @@ func ReadClient(dir string) (directory string, g *Genesis, key Key, err error) {
 }
 
 // FirstDirectory returns version 0 of the directory, with as many of group 0's closings as verify.
-func FirstDirectory(g *Genesis, closings []*pbft.Closing) (*directory.Copy, error) {
+func FirstDirectory(g *Genesis, closings []*message.Closing) (*directory.Copy, error) {
 	c, err := g.checked(g.Encode())
 	if err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // ConfirmedFile holds the time at which a quorum last confirmed the membership. Only a client or
@@ -23,7 +23,7 @@ type Confirmation struct {
 
 // ReadConfirmation returns the one in dir if the reader knows its epoch, and otherwise
 // the founding time. dir may be empty.
-func ReadConfirmation(dir string, g *Genesis, known *pbft.Config) (c Confirmation) {
+func ReadConfirmation(dir string, g *Genesis, known *message.Config) (c Confirmation) {
 	if dir != "" {
 		raw, err := ReadBounded(filepath.Join(dir, ConfirmedFile), 4<<10)
 		if err == nil && json.Unmarshal(raw, &c) == nil && c.Cluster == hex.EncodeToString(known.Cluster[:]) && c.Epoch <= known.Epoch && time.Until(c.Time) < time.Minute {
@@ -35,7 +35,7 @@ func ReadConfirmation(dir string, g *Genesis, known *pbft.Config) (c Confirmatio
 }
 
 // WriteConfirmation records that a quorum of cfg answered a question asked at a time.
-func WriteConfirmation(dir string, cfg *pbft.Config, asked time.Time, version uint64) error {
+func WriteConfirmation(dir string, cfg *message.Config, asked time.Time, version uint64) error {
 	text, err := json.Marshal(Confirmation{hex.EncodeToString(cfg.Cluster[:]), asked.UTC(), cfg.Epoch, version})
 	if err != nil {
 		return err

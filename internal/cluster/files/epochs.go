@@ -7,8 +7,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Epoch is a configuration of the group with the proof that it follows from the genesis.
@@ -22,7 +22,7 @@ const (
 )
 
 // WriteEpochs replaces the stored chain of closing certificates.
-func WriteEpochs(dir string, chain []*pbft.Closing) error {
+func WriteEpochs(dir string, chain []*message.Closing) error {
 	var w wire.Writer
 	end := 0
 	for _, x := range chain {
@@ -36,7 +36,7 @@ func WriteEpochs(dir string, chain []*pbft.Closing) error {
 
 // ReadEpochs returns the longest intact prefix of the stored chain that verifies
 // against the genesis. The rest can be fetched from the cluster.
-func ReadEpochs(dir string, g *Genesis) (chain []*pbft.Closing, err error) {
+func ReadEpochs(dir string, g *Genesis) (chain []*message.Closing, err error) {
 	m, err := g.readMembers(dir)
 	if err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func ReadEpochs(dir string, g *Genesis) (chain []*pbft.Closing, err error) {
 }
 
 // ReadConfig returns the latest configuration recorded in a client directory.
-func ReadConfig(directory string) (*pbft.Config, error) {
+func ReadConfig(directory string) (*message.Config, error) {
 	g, err := ReadGenesis(filepath.Join(directory, GenesisFile))
 	if err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func (g *Genesis) readMembers(dir string) (*Epoch, error) {
 }
 
 // readEpochs returns the recorded closings, which are not verified yet.
-func readEpochs(dir string) ([]*pbft.Closing, error) {
+func readEpochs(dir string) ([]*message.Closing, error) {
 	raw, err := ReadBounded(filepath.Join(dir, EpochsFile), maxEpochs)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -83,10 +83,10 @@ func readEpochs(dir string) ([]*pbft.Closing, error) {
 	return decodeEpochs(raw), nil
 }
 
-func decodeEpochs(raw []byte) (chain []*pbft.Closing) {
+func decodeEpochs(raw []byte) (chain []*message.Closing) {
 	r := wire.NewReader(raw)
 	for r.Left() > 0 {
-		x := pbft.DecodeClosing(&r)
+		x := message.DecodeClosing(&r)
 		if r.Err() != nil {
 			break
 		}

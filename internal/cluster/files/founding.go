@@ -10,9 +10,9 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // GenesisGroup is a group that a cluster has from the start.

@@ -15,15 +15,15 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Constants of the genesis format.
@@ -44,7 +44,7 @@ const (
 	checkpoint   = 4 + wire.SignedOverhead + 80 // likewise: slot, time, root and mark
 	// batchFrame is the overhead of a batch's WAL record: the tag, the batch with all its
 	// digests, and the request lengths.
-	batchFrame = 17 + 4 + wire.Overhead + 8 + 2 + 32*pbft.MaxBatch + 2 + 4*pbft.MaxBatch
+	batchFrame = 17 + 4 + wire.Overhead + 8 + 2 + 32*message.MaxBatch + 2 + 4*message.MaxBatch
 )
 
 // maxLogSlots returns how many prepared certificates (a pre-prepare and q−1 prepares
@@ -52,7 +52,7 @@ const (
 func maxLogSlots(n quorum.Size) int {
 	q := n.Quorum()
 	fixed := wire.SignedOverhead + 8 + 2 + q*checkpoint + 2
-	return min((wire.MaxFrame-fixed)/(q*vote+2), pbft.MaxSlots)
+	return min((wire.MaxFrame-fixed)/(q*vote+2), message.MaxSlots)
 }
 
 // Genesis is the content of genesis.json: a cluster's initial members and parameters.
@@ -93,7 +93,7 @@ type GenesisNode struct {
 	Ineligible   bool   `json:"ineligible,omitempty"`   // for group 0
 }
 
-// GenesisParams are pbft.Params with units. All are explicit, so that new defaults in
+// GenesisParams are message.Params with units. All are explicit, so that new defaults in
 // a later release do not affect an existing cluster.
 type GenesisParams struct {
 	TickMillis       int   `json:"tick_ms"`
@@ -116,7 +116,7 @@ type GenesisParams struct {
 }
 
 // NewGenesisParams converts protocol parameters to their genesis form.
-func NewGenesisParams(p pbft.Params) GenesisParams {
+func NewGenesisParams(p message.Params) GenesisParams {
 	return GenesisParams{
 		TickMillis: TickMillis, WindowSlots: int(p.Window), IntervalSlots: int(p.Interval), LogSlots: int(p.Log),
 		IntervalBytes: p.IntervalSize, BatchBytes: p.BatchSize, BatchRequests: p.BatchCount,
@@ -127,12 +127,12 @@ func NewGenesisParams(p pbft.Params) GenesisParams {
 }
 
 // Params are the protocol's parameters.
-func (p GenesisParams) Params() pbft.Params {
-	return pbft.Params{
-		Window: pbft.Seq(p.WindowSlots), Interval: pbft.Seq(p.IntervalSlots), Log: pbft.Seq(p.LogSlots),
+func (p GenesisParams) Params() message.Params {
+	return message.Params{
+		Window: message.Seq(p.WindowSlots), Interval: message.Seq(p.IntervalSlots), Log: message.Seq(p.LogSlots),
 		IntervalSize: p.IntervalBytes, BatchSize: p.BatchBytes, BatchCount: p.BatchRequests,
-		ViewTimeout: pbft.Ticks(p.ViewTimeoutTicks), ViewMax: pbft.Ticks(p.ViewMaxTicks), Quiet: pbft.Ticks(p.QuietTicks),
-		StatusMin: pbft.Ticks(p.StatusMinTicks), StatusMax: pbft.Ticks(p.StatusMaxTicks), TimeBound: p.TimeBoundMillis,
+		ViewTimeout: message.Ticks(p.ViewTimeoutTicks), ViewMax: message.Ticks(p.ViewMaxTicks), Quiet: message.Ticks(p.QuietTicks),
+		StatusMin: message.Ticks(p.StatusMinTicks), StatusMax: message.Ticks(p.StatusMaxTicks), TimeBound: p.TimeBoundMillis,
 		PendingCount: p.PendingRequests, PendingSize: p.PendingBytes, ClientCount: p.ClientRequests, ClientSize: p.ClientBytes,
 	}
 }
@@ -148,11 +148,11 @@ func (p GenesisParams) check(n quorum.Size) error {
 	for _, b := range []bound{
 		{"tick_ms", int64(p.TickMillis), TickMillis, TickMillis},
 		{"window_slots", int64(p.WindowSlots), 1, int64(p.IntervalSlots)},
-		{"checkpoint_interval_slots", int64(p.IntervalSlots), 1, pbft.MaxSlots / 2},
+		{"checkpoint_interval_slots", int64(p.IntervalSlots), 1, message.MaxSlots / 2},
 		{"log_slots", int64(p.LogSlots), 2 * int64(p.IntervalSlots), int64(maxLogSlots(n))},
-		{"checkpoint_interval_bytes", int64(p.IntervalBytes), pbft.MaxRequest, large},
+		{"checkpoint_interval_bytes", int64(p.IntervalBytes), message.MaxRequest, large},
 		{"batch_bytes", int64(p.BatchBytes), 1, maxLogRecord - batchFrame},
-		{"batch_requests", int64(p.BatchRequests), 1, pbft.MaxBatch},
+		{"batch_requests", int64(p.BatchRequests), 1, message.MaxBatch},
 		{"view_timeout_ticks", int64(p.ViewTimeoutTicks), 2, large},
 		{"view_timeout_max_ticks", int64(p.ViewMaxTicks), int64(p.ViewTimeoutTicks), large},
 		{"quiet_ticks", int64(p.QuietTicks), 1, large},
@@ -160,9 +160,9 @@ func (p GenesisParams) check(n quorum.Size) error {
 		{"status_max_ticks", int64(p.StatusMaxTicks), int64(p.StatusMinTicks), large},
 		{"time_bound_ms", p.TimeBoundMillis, 1, large},
 		{"pending_requests", int64(p.PendingRequests), 1, large},
-		{"pending_bytes", int64(p.PendingBytes), pbft.MaxRequest, large},
+		{"pending_bytes", int64(p.PendingBytes), message.MaxRequest, large},
 		{"client_pending_requests", int64(p.ClientRequests), 1, large},
-		{"client_pending_bytes", int64(p.ClientBytes), pbft.MaxRequest, large},
+		{"client_pending_bytes", int64(p.ClientBytes), message.MaxRequest, large},
 	} {
 		if b.got < b.min || b.got > b.max {
 			return fmt.Errorf("params: %s is %d, but must be %d to %d", b.name, b.got, b.min, b.max)
@@ -389,7 +389,7 @@ func ParseKey(text string) (key auth.PublicKey, err error) {
 }
 
 // Config validates the genesis and returns the configuration of the cluster's group.
-func (g *Genesis) Config() (*pbft.Config, error) {
+func (g *Genesis) Config() (*message.Config, error) {
 	c, err := g.checked(g.Encode())
 	if err != nil {
 		return nil, err
@@ -425,7 +425,7 @@ func (g *Genesis) First() (*placement.Configuration, error) {
 
 // KeySince returns when a member started using its key in c. The configuration must
 // include the earlier epochs.
-func (g *Genesis) KeySince(c *pbft.Config, id int) time.Time {
+func (g *Genesis) KeySince(c *message.Config, id int) time.Time {
 	if ms := c.Since(id); ms != 0 {
 		return time.UnixMilli(ms).UTC()
 	}

@@ -12,13 +12,13 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // testKey is the i-th key of tests.
@@ -32,7 +32,7 @@ func publicHex(i int) string {
 
 func testGenesis(n int) *Genesis {
 	g := &Genesis{Format: 1, Name: "täst & <co>", Created: "2026-11-24T10:00:00Z", Protocol: 1,
-		Clients: []string{publicHex(100)}, Params: NewGenesisParams(pbft.Defaults())}
+		Clients: []string{publicHex(100)}, Params: NewGenesisParams(message.Defaults())}
 	for i := range n {
 		g.Nodes = append(g.Nodes, GenesisNode{ID: i, Key: publicHex(i), Address: fmt.Sprintf("127.0.0.1:%d", 7400+i), Zone: "z"})
 	}
@@ -54,7 +54,7 @@ func TestGenesisRoundTrip(t *testing.T) {
 			t.Error("another genesis after reading")
 		}
 		cfg, err := got.Config()
-		if err != nil || len(cfg.Members) != n || cfg.Cluster != g.ID() || cfg.Params != pbft.Defaults() {
+		if err != nil || len(cfg.Members) != n || cfg.Cluster != g.ID() || cfg.Params != message.Defaults() {
 			t.Errorf("config %+v, %v", cfg, err)
 		}
 		principals, err := got.Principals()
@@ -169,14 +169,14 @@ func FuzzGenesis(f *testing.F) {
 }
 
 // certificate appends n frames of one kind, each by another author.
-func certificate(w *wire.Writer, cfg *pbft.Config, kind pbft.Kind, first, n int, body []byte) {
+func certificate(w *wire.Writer, cfg *message.Config, kind message.Kind, first, n int, body []byte) {
 	w.U16(uint16(n))
 	for i := range n {
 		w.Bytes(signedFrame(cfg, kind, first+i, body).Raw())
 	}
 }
 
-func signedFrame(cfg *pbft.Config, kind pbft.Kind, author int, body []byte) *wire.Frame {
+func signedFrame(cfg *message.Config, kind message.Kind, author int, body []byte) *wire.Frame {
 	return wire.EncodeSigned(wire.Header{Kind: uint8(kind), Cluster: cfg.Cluster, Author: uint16(author)}, body,
 		func([]byte) []byte { return make([]byte, wire.SignatureSize) })
 }
@@ -197,7 +197,7 @@ func TestViewChangeFitsAFrame(t *testing.T) {
 		var stable wire.Writer
 		stable.U64(1)
 		stable.Raw(make([]byte, 72))
-		certificate(&w, cfg, pbft.KindCheckpoint, 0, q, stable.B)
+		certificate(&w, cfg, message.KindCheckpoint, 0, q, stable.B)
 		w.U16(uint16(g.Params.LogSlots))
 		one := 0 // bytes of a slot
 		for seq := range g.Params.LogSlots {
@@ -205,17 +205,17 @@ func TestViewChangeFitsAFrame(t *testing.T) {
 			v.U64(0)
 			v.U64(uint64(seq + 2))
 			v.Raw(make([]byte, 32))
-			slot.Bytes(signedFrame(cfg, pbft.KindPrePrepare, 0, v.B).Raw())
-			certificate(&slot, cfg, pbft.KindPrepare, 1, q-1, v.B)
+			slot.Bytes(signedFrame(cfg, message.KindPrePrepare, 0, v.B).Raw())
+			certificate(&slot, cfg, message.KindPrepare, 1, q-1, v.B)
 			w.Raw(slot.B)
 			one = len(slot.B)
 		}
 		size := wire.SignedOverhead + len(w.B)
-		if size > wire.MaxFrame || size+one <= wire.MaxFrame && g.Params.LogSlots < pbft.MaxSlots {
+		if size > wire.MaxFrame || size+one <= wire.MaxFrame && g.Params.LogSlots < message.MaxSlots {
 			t.Errorf("n = %d, %d slots: a view-change of %d bytes, a slot has %d", n, g.Params.LogSlots, size, one)
 			continue
 		}
-		if _, err := pbft.Decode(cfg, signedFrame(cfg, pbft.KindViewChange, 0, w.B)); err != nil {
+		if _, err := message.Decode(cfg, signedFrame(cfg, message.KindViewChange, 0, w.B)); err != nil {
 			t.Errorf("n = %d: what was measured is no view-change: %v", n, err)
 		}
 		if g.Params.LogSlots++; g.Params.check(cfg.Size()) == nil {
@@ -237,12 +237,12 @@ func TestBatchFitsALogRecord(t *testing.T) {
 	}
 	var b, w wire.Writer
 	b.I64(0)
-	b.U16(pbft.MaxBatch)
-	b.Raw(make([]byte, 32*pbft.MaxBatch))
+	b.U16(message.MaxBatch)
+	b.Raw(make([]byte, 32*message.MaxBatch))
 	w.Raw(make([]byte, 1+8+8)) // kind, group and epoch
-	w.Bytes(wire.Encode(wire.Header{Kind: uint8(pbft.KindBatch), Cluster: g.ID(), Author: wire.NoAuthor}, b.B).Raw())
-	w.U16(pbft.MaxBatch)
-	w.Raw(make([]byte, 4*pbft.MaxBatch+g.Params.BatchBytes)) // lengths and requests
+	w.Bytes(wire.Encode(wire.Header{Kind: uint8(message.KindBatch), Cluster: g.ID(), Author: wire.NoAuthor}, b.B).Raw())
+	w.U16(message.MaxBatch)
+	w.Raw(make([]byte, 4*message.MaxBatch+g.Params.BatchBytes)) // lengths and requests
 	if len(w.B) > storage.MaxRecord {
 		t.Errorf("a record of %d bytes, allowed are %d", len(w.B), storage.MaxRecord)
 	}
@@ -256,7 +256,7 @@ func TestBatchFitsALogRecord(t *testing.T) {
 func FuzzEpochs(f *testing.F) {
 	var w wire.Writer
 	for _, next := range []string{"", "a configuration", "another"} {
-		pbft.NewClosing([]byte(next), &pbft.Stable{}).Encode(&w)
+		message.NewClosing([]byte(next), &message.Stable{}).Encode(&w)
 		f.Add(bytes.Clone(w.B))
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {

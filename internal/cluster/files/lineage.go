@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // PredecessorsDir has a subdirectory for each cluster from before a restore, named after its ID, with its genesis.

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/allocs"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func must(t testing.TB, err error) {
@@ -31,7 +31,7 @@ func restored(t testing.TB, old *Genesis, hours time.Duration, rehearsal bool, s
 	for _, i := range signers {
 		g.Operators = append(g.Operators, publicHex(i))
 	}
-	g.Recover(old.ID(), pbft.Checkpoint{Seq: 7, Time: 5, Root: wire.Digest{3}})
+	g.Recover(old.ID(), message.Checkpoint{Seq: 7, Time: 5, Root: wire.Digest{3}})
 	g.Recovered.Rehearsal = rehearsal
 	p, err := ProposeGenesis(g, 1)
 	must(t, err)

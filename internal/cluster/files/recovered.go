@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Recovered describes the initial state of a cluster that was rebuilt after loss of
@@ -33,7 +33,7 @@ type Recovered struct {
 const kindRecovery = 0x81
 
 // Recover records in g that the cluster starts from another cluster's state.
-func (g *Genesis) Recover(lost wire.Digest, from pbft.Checkpoint) {
+func (g *Genesis) Recover(lost wire.Digest, from message.Checkpoint) {
 	g.Recovered = &Recovered{Cluster: hex.EncodeToString(lost[:]), Slot: uint64(from.Seq), TimeMillis: from.Time, Root: hex.EncodeToString(from.Root[:])}
 }
 
@@ -53,12 +53,12 @@ func (r *Recovered) statement(g *Genesis) wire.Header {
 }
 
 // base returns the cluster's initial checkpoint.
-func (r *Recovered) base() (c pbft.Checkpoint, err error) {
+func (r *Recovered) base() (c message.Checkpoint, err error) {
 	root, err := hex.DecodeString(r.Root)
 	if err != nil || len(root) != len(c.Root) {
 		return c, fmt.Errorf("recovered: root %q is not %d bytes in hexadecimal", r.Root, len(c.Root))
 	}
-	c.Seq, c.Time = pbft.Seq(r.Slot), r.TimeMillis
+	c.Seq, c.Time = message.Seq(r.Slot), r.TimeMillis
 	copy(c.Root[:], root)
 	return c, nil
 }

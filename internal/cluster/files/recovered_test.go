@@ -3,16 +3,16 @@ package files
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Recovery requires the signature of an operator.
 func TestRecoveredIsSigned(t *testing.T) {
 	g := testGenesis(4)
 	g.Operators = []string{publicHex(101), publicHex(102)}
-	base := pbft.Checkpoint{Seq: 7, Time: 5, Root: wire.Digest{3}}
+	base := message.Checkpoint{Seq: 7, Time: 5, Root: wire.Digest{3}}
 	g.Recover(wire.Digest{9}, base)
 	if _, err := DecodeGenesis(g.Encode()); err == nil {
 		t.Error("a genesis that nobody signed is taken")

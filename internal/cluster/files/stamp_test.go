@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 func TestOnlyUnknownEpochsAndOtherFilesAreNews(t *testing.T) {
@@ -15,7 +15,7 @@ func TestOnlyUnknownEpochsAndOtherFilesAreNews(t *testing.T) {
 	if !founded.HasNews(dir, empty, 0) || StampOf(dir).HasNews(dir, founded, 0) {
 		t.Error("a new genesis is no news, or an unchanged one is")
 	}
-	must(t, WriteEpochs(dir, []*pbft.Closing{new(pbft.Closing)}))
+	must(t, WriteEpochs(dir, []*message.Closing{new(message.Closing)}))
 	if unknown, known := StampOf(dir).HasNews(dir, founded, 0), StampOf(dir).HasNews(dir, founded, 1); !unknown || known {
 		t.Errorf("an epoch is news to a client that lacks it: %t, and to one that has it: %t", unknown, known)
 	}

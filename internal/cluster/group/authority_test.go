@@ -7,13 +7,13 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 func (h *harness) proposal(c directory.Command) *control.Submit {
@@ -126,10 +126,10 @@ func TestMembersConsentOnlyToTheOperatorsUpgrade(t *testing.T) {
 }
 
 func TestRestoredRowsBringNoAuthority(t *testing.T) {
-	for name, edit := range map[string]func(*pbft.Config){"cluster": otherCluster, "group": func(cfg *pbft.Config) { cfg.Group = 0 }} {
+	for name, edit := range map[string]func(*message.Config){"cluster": otherCluster, "group": func(cfg *message.Config) { cfg.Group = 0 }} {
 		h := founded(t, 1)
 		h.agree(h.policyFact(5))
-		h.expect(h.reborn(func(*pbft.Config) {}).Policy.Number == 5, "a restart lost the policy")
+		h.expect(h.reborn(func(*message.Config) {}).Policy.Number == 5, "a restart lost the policy")
 		h.expect(h.reborn(edit).Policy.Number == 1, "the policy of another %s is in force", name)
 	}
 	h := founded(t, 0)

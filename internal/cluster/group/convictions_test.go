@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 func TestRotationNeedsAQuorum(t *testing.T) {
@@ -54,8 +54,8 @@ func TestStatementsOnARotationExpire(t *testing.T) {
 
 func TestProofIsStatedByMembersAndReadByOperators(t *testing.T) {
 	h, liar := founded(t, 0), directorytest.Signer(3)
-	header := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: h.cluster, Author: 3}
-	e := &pbft.Evidence{Charge: pbft.ChargeInvalid, Culprit: 3, Frames: []*wire.Frame{wire.EncodeSigned(header, make([]byte, pbft.MaxEvidence-1000), liar.Sign)}}
+	header := wire.Header{Kind: uint8(message.KindCheckpoint), Cluster: h.cluster, Author: 3}
+	e := &message.Evidence{Charge: message.ChargeInvalid, Culprit: 3, Frames: []*wire.Frame{wire.EncodeSigned(header, make([]byte, message.MaxEvidence-1000), liar.Sign)}}
 	proof := codec.Encode(directory.NewLieProof(e, h.e.Epoch.Config))
 	renew := &control.Renew{Renewal: directory.NewRenewal(h.cluster, liar, directorytest.Signer(strangerID))}
 	h.submit(3, renew)

@@ -5,14 +5,14 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // This file is how a group learns facts from outside its own state: a new policy, orders from the directory,
@@ -248,7 +248,7 @@ func (s *State) carried(e *Env, st *control.Statement, authors []auth.PublicKey)
 }
 
 // LearnerAmong reports whether the pending step's newcomer, if it has one, is one of keys.
-func (s *State) LearnerAmong(cfg *pbft.Config, keys []auth.PublicKey) bool {
+func (s *State) LearnerAmong(cfg *message.Config, keys []auth.PublicKey) bool {
 	return !slices.ContainsFunc(s.Orders.Step.Next.Members.Keys(), func(key auth.PublicKey) bool {
 		return !slices.Contains(cfg.Members, key) && !slices.Contains(keys, key)
 	})

@@ -6,17 +6,17 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Numbers of keys. Group 0 is on nodes 0 to 3 and group 1 on nodes 4 to 7.
@@ -59,7 +59,7 @@ func unfounded(t *testing.T, id uint64, version int) *harness {
 	for node, key := range testKeys[:spareID+1] {
 		f.Nodes = append(f.Nodes, directory.Identity{Node: placement.Node{Key: key, Address: fmt.Sprint("node:", 1+node)}})
 	}
-	first := directory.NewCopy(f, nil, nil).Groups[id].Origin.Epoch(&pbft.Config{Cluster: wire.Digest{1}, Params: pbft.Defaults()}, id)
+	first := directory.NewCopy(f, nil, nil).Groups[id].Origin.Epoch(&message.Config{Cluster: wire.Digest{1}, Params: message.Defaults()}, id)
 	rows := struct{ machine.Rows }{storage.NewMemRows()} // without Peek, which would see only what is committed
 	e := &Env{Control: rows, All: storage.NewMemRows(), Epoch: *first, Time: 1e6, Present: 1e6, Protocol: version, Verifier: auth.Ed25519{}}
 	return &harness{State: Load(e, f), t: t, e: e, genesis: f}
@@ -221,11 +221,11 @@ func inPhase(t *testing.T, p directory.Phase) (h *harness, moved directory.Range
 }
 
 // reborn loads the group's rows as those of another cluster or group, as after a recovery.
-func (h *harness) reborn(edit func(*pbft.Config)) *harness {
+func (h *harness) reborn(edit func(*message.Config)) *harness {
 	cfg, e := *h.e.Epoch.Config, *h.e
 	edit(&cfg)
 	e.Epoch.Config = &cfg
 	return &harness{State: Load(&e, h.genesis), t: h.t, e: &e, genesis: h.genesis}
 }
 
-func otherCluster(cfg *pbft.Config) { cfg.Cluster[0]++ }
+func otherCluster(cfg *message.Config) { cfg.Cluster[0]++ }

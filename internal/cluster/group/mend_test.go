@@ -6,14 +6,14 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/loss"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 func TestMendRefusesRowsThatNothingCanReplace(t *testing.T) {
 	for row, want := range map[byte]error{rowRecord: ErrControlLost, rowPolicy: ErrControlLost, rowPage: ErrControlLost, rowSurvey: nil} {
-		e := &Env{Control: storage.NewMemRows(), Epoch: directory.Epoch{Config: &pbft.Config{Group: 1}}}
+		e := &Env{Control: storage.NewMemRows(), Epoch: directory.Epoch{Config: &message.Config{Group: 1}}}
 		if row != rowRecord {
 			e.Control.Set([]byte{rowRecord}, codec.Encode(&record{Status: directory.Status{Phase: directory.Sending}}))
 		}
@@ -25,7 +25,7 @@ func TestMendRefusesRowsThatNothingCanReplace(t *testing.T) {
 }
 
 func TestDamagedHistoryCostsNoProof(t *testing.T) {
-	e := &Env{Control: storage.NewMemRows(), Epoch: directory.Epoch{Config: &pbft.Config{}}}
+	e := &Env{Control: storage.NewMemRows(), Epoch: directory.Epoch{Config: &message.Config{}}}
 	event, proof := []byte{directory.EndKey, 2}, []byte{directory.ProofsKey, 2}
 	e.Control.Set(event, []byte("event"))
 	e.Control.Set(proof, []byte("proof"))

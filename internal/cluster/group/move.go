@@ -4,11 +4,11 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/keyscan"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // transfer is a group's progress in its current move.

@@ -7,7 +7,7 @@ import (
 	"github.com/tagma-db/tagma/machine"
 )
 
-// This file records the rollbacks of a group whose members' states have differed. host/divergence.go describes the problem.
+// This file records the rollbacks of a group whose members' states have differed. internal/host/divergence.go describes the problem.
 
 // rowRollback exists only from protocol 7 on, and only after a rollback.
 const rowRollback = 0x32

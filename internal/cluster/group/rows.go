@@ -8,9 +8,9 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/state/keyscan"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 )
 
 // Two keyspaces belong to the group itself. The cluster keyspace never moves. The rows
-// of the due index (host/internal/exec/due.go) each move with the keyspace that they name.
+// of the due index (internal/host/exec/due.go) each move with the keyspace that they name.
 var clusterHash, dueHash = sha256.Sum256(pbft.ClusterKeyspace), sha256.Sum256(nil)
 
 // RowPosition returns the position of the keyspace with which a row of Env.All moves.

@@ -1,9 +1,9 @@
 package group
 
 import (
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // RowSplit is the row of Env.Control in which package host keeps the progress of a split. A recovered

@@ -6,8 +6,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 func (h *harness) leaseClock(r directory.Ranges) int64 {
@@ -68,7 +68,7 @@ func TestRecoveriesKeepTheRunningTime(t *testing.T) {
 	h.runSlot(func() {})
 	want := h.leaseClock(staying)
 
-	restored := h.reborn(func(cfg *pbft.Config) { cfg.Cluster[0]++ })
+	restored := h.reborn(func(cfg *message.Config) { cfg.Cluster[0]++ })
 	restored.runSlot(func() {})
 	h.expect(Load(restored.e, h.genesis).Running(h.e.Time) == want, "a restore took the lease clock back")
 

@@ -3,8 +3,8 @@ package planner
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // level orders nodes by how far they are from their quota. It is the number of seats if all quotas are equal.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Rebalancing must not do what the limit on removals forbids, as after a bad build.
@@ -16,7 +16,7 @@ func TestConvictedNodesKeepTheirSeatsUntilTheirRemoval(t *testing.T) {
 		c.Edit(func(d *directory.Directory) {
 			d.EnableRemovals(true)
 			for id := range convicted {
-				d.AddConviction(&directory.Conviction{Offence: directory.Offence{Node: id, Key: d.Node(id).Key, Charge: pbft.ChargeEquivocation}})
+				d.AddConviction(&directory.Conviction{Offence: directory.Offence{Node: id, Key: d.Node(id).Key, Charge: message.ChargeEquivocation}})
 			}
 		})
 		c.settle()

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 )
 
 // Exposure says what a group survives of one zone, or of another fault domain.

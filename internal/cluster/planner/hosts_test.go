@@ -7,11 +7,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 func host(n *directory.Node) string { return directory.Host(n.Address) }

@@ -6,12 +6,12 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // convict records a lie of a node in its first group.
-func (c cluster) convict(id int, charge pbft.Charge) {
+func (c cluster) convict(id int, charge message.Charge) {
 	c.Edit(func(d *directory.Directory) {
 		d.EnableRemovals(true)
 		d.AddConviction(&directory.Conviction{Offence: directory.Offence{Node: id, Key: d.Node(id).Key, Charge: charge, Group: d.Node(id).Groups[0]}})
@@ -43,7 +43,7 @@ func TestRemovalWaitsForRoom(t *testing.T) {
 	c := start(t, scalesim.Options{Nodes: 5})
 	c.settle()
 	c.disk(4, directory.Tight)
-	c.convict(1, pbft.ChargeEquivocation)
+	c.convict(1, message.ChargeEquivocation)
 	c.removeLiars()
 	c.expectRemoval(1, directory.RemovalNoSpare)
 	if got := planner.RemovalsOf(c.Snapshot, c.Now).Obstacle(c.Conviction(1)); got != planner.NoRoom || len(c.Nodes[1].Groups) != 1 {
@@ -64,7 +64,7 @@ func TestRemovalWaitsForASuccessorWhoseAccountsAlternate(t *testing.T) {
 			c.disk(id, directory.Fair)
 		}
 	}
-	c.convict(1, pbft.ChargeEquivocation)
+	c.convict(1, message.ChargeEquivocation)
 	if r := planner.RemovalsOf(c.Snapshot, c.Now); r.Next() != nil || !r.Pending() {
 		t.Errorf("the next removal is %+v, and one is pending: %t", r.Next(), r.Pending())
 	}
@@ -89,9 +89,9 @@ func TestRemovalWithoutRoomDoesNotHoldUpTheNext(t *testing.T) {
 			c.disk(n.ID, directory.Tight)
 		}
 	}
-	c.convict(roomy[0], pbft.ChargeEquivocation)
+	c.convict(roomy[0], message.ChargeEquivocation)
 	c.Edit(func(d *directory.Directory) { d.StartRemoval(1) })
-	c.convict(slices.IndexFunc(c.Nodes, func(n *directory.Node) bool { return !slices.Contains(roomy, n.ID) }), pbft.ChargeEquivocation)
+	c.convict(slices.IndexFunc(c.Nodes, func(n *directory.Node) bool { return !slices.Contains(roomy, n.ID) }), message.ChargeEquivocation)
 	c.removeLiars()
 	c.expectRemoval(1, directory.RemovalNoSpare)
 	c.expectRemoval(2, directory.RemovalDone)
@@ -99,9 +99,9 @@ func TestRemovalWithoutRoomDoesNotHoldUpTheNext(t *testing.T) {
 
 func TestEquivocationIsRemovedBeforeAnOlderLie(t *testing.T) {
 	c := start(t, scalesim.Options{Nodes: 12})
-	c.convict(1, pbft.ChargeDiverged)
-	c.convict(2, pbft.ChargeEquivocation)
-	c.convict(3, pbft.ChargeEquivocation)
+	c.convict(1, message.ChargeDiverged)
+	c.convict(2, message.ChargeEquivocation)
+	c.convict(3, message.ChargeEquivocation)
 	if x := planner.RemovalsOf(c.Snapshot, c.Now).Next(); x == nil || x.Node != 2 {
 		t.Errorf("the next removal is %+v", x)
 	}
@@ -109,13 +109,13 @@ func TestEquivocationIsRemovedBeforeAnOlderLie(t *testing.T) {
 
 func TestObstaclesOtherThanRoom(t *testing.T) {
 	c := start(t, scalesim.Options{Nodes: 4})
-	c.convict(1, pbft.ChargeEquivocation)
+	c.convict(1, message.ChargeEquivocation)
 	if got := planner.RemovalsOf(c.Snapshot, c.Now).Obstacle(c.Conviction(1)); got != planner.NoNode {
 		t.Errorf("without a fifth node, the reason is %d", got)
 	}
 	c = start(t, scalesim.Options{Nodes: 12})
 	liar := slices.IndexFunc(c.Nodes, func(n *directory.Node) bool { return n.Groups[0] != 0 })
-	c.convict(liar, pbft.ChargeDiverged)
+	c.convict(liar, message.ChargeDiverged)
 	c.health(directory.Down, c.Groups[c.Conviction(1).Group].Seats.Nodes[:2]...)
 	c.expectRemoval(1, directory.RemovalNoSpare)
 	if got := planner.RemovalsOf(c.Snapshot, c.Now).Obstacle(c.Conviction(1)); got != planner.NoQuorum {

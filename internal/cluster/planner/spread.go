@@ -3,8 +3,8 @@ package planner
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // domain numbers a node's organisation, zone and host. 0 is unlabelled, and conflicts with nothing.

@@ -6,9 +6,9 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/test/allocs"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func signer(seed byte) auth.Signer {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // The range of versions that this build can execute.
@@ -21,6 +21,10 @@ const (
 	V8     = 8
 	Newest = V8
 )
+
+// OldestServed is the oldest version of a cluster that nodes serve. The versions before it are
+// executed only to replay a log, to catch up, or to check a receipt.
+const OldestServed = V8
 
 // Fingerprint1 is the fingerprint of version 1 in hexadecimal, as commit 64d84da
 // computes it. Data directories record the fingerprints of later versions.

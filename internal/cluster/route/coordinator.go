@@ -3,12 +3,12 @@ package route
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -27,13 +27,13 @@ const (
 // delays measures for how long a coordinator has kept requests waiting.
 type delays struct {
 	debt    flow.Bucket
-	at      pbft.Ticks // of the last observation
-	reached int64      // the limit that last ended a turn; 0: none
+	at      message.Ticks // of the last observation
+	reached int64         // the limit that last ended a turn; 0: none
 }
 
 // excessive observes the requests in flight, and reports whether to try another node now. A switch
 // repeats them, so it waits while a large one is on its way.
-func (d *delays) excessive(now, tenure pbft.Ticks, waited Ages) bool {
+func (d *delays) excessive(now, tenure message.Ticks, waited Ages) bool {
 	late := min(now-d.at, max(min(tenure, waited.InFlight), promptTicks)-promptTicks)
 	d.at = now
 	debt := d.debt.Overdraw(uint64(now), 1, delayCost*int64(late), 2*maxDebt)
@@ -57,18 +57,18 @@ type Coordinator struct {
 	verifier auth.Verifier
 
 	node     auth.PublicKey // in use or on trial; zero: none
-	since    pbft.Ticks     // when its trial began or ended
-	patience pbft.Ticks
+	since    message.Ticks  // when its trial began or ended
+	patience message.Ticks
 	timeouts backoff
 	delays   delays
 	healthy  bool
 	overdue  bool // a request has waited longer than patience, as of the last Step
 	failed   bool // and then timed out
 
-	nonce   uint64       // of the trial's probe
-	cfg     *pbft.Config // that was probed
+	nonce   uint64          // of the trial's probe
+	cfg     *message.Config // that was probed
 	reports quorum.Set
-	probeAt pbft.Ticks
+	probeAt message.Ticks
 
 	questions []question // oldest first; one watch, one probe and at most maxQuestions in all
 }
@@ -76,8 +76,8 @@ type Coordinator struct {
 // question is a forwarded frame whose answers are accepted.
 type question struct {
 	digest wire.Digest
-	kind   pbft.Kind
-	thread pbft.Thread
+	kind   message.Kind
+	thread message.Thread
 	number uint64
 }
 
@@ -91,9 +91,9 @@ func (c *Coordinator) Node() (key auth.PublicKey, healthy bool) { return c.node,
 
 // Ages says for how many ticks the requests in flight and the watch have been waiting.
 type Ages struct {
-	Request  pbft.Ticks // the longest wait that the size of a request or its result does not explain
-	InFlight pbft.Ticks // the whole wait of the oldest
-	Watch    pbft.Ticks
+	Request  message.Ticks // the longest wait that the size of a request or its result does not explain
+	InFlight message.Ticks // the whole wait of the oldest
+	Watch    message.Ticks
 }
 
 // TimedOut says that a request has reached its deadline. A node that was only kept because
@@ -102,7 +102,7 @@ func (c *Coordinator) TimedOut() { c.failed = c.failed || c.overdue }
 
 // Step moves on to the next of the connected candidates if the chosen node is gone, fails
 // its trial or delays an operation. It returns a probe to forward, or nil.
-func (c *Coordinator) Step(now pbft.Ticks, cfg *pbft.Config, candidates []auth.PublicKey, waited Ages) *wire.Frame {
+func (c *Coordinator) Step(now message.Ticks, cfg *message.Config, candidates []auth.PublicKey, waited Ages) *wire.Frame {
 	if len(candidates) == 0 {
 		c.node, c.healthy = auth.PublicKey{}, false
 		return nil
@@ -132,19 +132,19 @@ func (c *Coordinator) Step(now pbft.Ticks, cfg *pbft.Config, candidates []auth.P
 		c.healthy, c.since = true, now
 		return nil
 	}
-	return (&pbft.Probe{Nonce: c.nonce}).Frame(cfg)
+	return (&message.Probe{Nonce: c.nonce}).Frame(cfg)
 }
 
 // Forward wraps a frame for the chosen node. It returns nil for an unordered read, which
 // the session will have ordered instead.
 func (c *Coordinator) Forward(f *wire.Frame) *control.Forward {
-	q := question{digest: f.Digest(), kind: pbft.Kind(f.Kind), thread: pbft.ThreadOf(f)}
-	if _, q.number, _ = pbft.RequestOf(f); q.kind == pbft.KindRead || len(f.Raw()) > control.MaxForwarded {
+	q := question{digest: f.Digest(), kind: message.Kind(f.Kind), thread: message.ThreadOf(f)}
+	if _, q.number, _ = message.RequestOf(f); q.kind == message.KindRead || len(f.Raw()) > control.MaxForwarded {
 		return nil
 	}
-	c.questions = slices.DeleteFunc(c.questions, func(old question) bool { return old == q || old.kind == q.kind && q.kind != pbft.KindRequest })
+	c.questions = slices.DeleteFunc(c.questions, func(old question) bool { return old == q || old.kind == q.kind && q.kind != message.KindRequest })
 	if len(c.questions) == maxQuestions {
-		oldest := slices.IndexFunc(c.questions, func(old question) bool { return old.kind == pbft.KindRequest })
+		oldest := slices.IndexFunc(c.questions, func(old question) bool { return old.kind == message.KindRequest })
 		c.questions = slices.Delete(c.questions, oldest, oldest+1)
 	}
 	c.questions = append(c.questions, q)
@@ -153,20 +153,20 @@ func (c *Coordinator) Forward(f *wire.Frame) *control.Forward {
 
 // Open returns the frame of an answer if a member of cfg has signed it for a frame that
 // this client forwarded, and otherwise nil. It then counts as received from that member.
-func (c *Coordinator) Open(cfg *pbft.Config, a *control.SignedAnswer) *wire.Frame {
+func (c *Coordinator) Open(cfg *message.Config, a *control.SignedAnswer) *wire.Frame {
 	at := slices.IndexFunc(c.questions, func(q question) bool { return q.digest == a.Question })
 	seat := slices.Index(cfg.Members, a.Member)
 	if at < 0 || seat < 0 || a.Client != c.signer.Public() {
 		return nil
 	}
 	q, f := c.questions[at], a.Open(c.verifier)
-	if f == nil || f.Kind == control.Kind || pbft.Kind(f.Kind) == pbft.KindEpochs {
+	if f == nil || f.Kind == control.Kind || message.Kind(f.Kind) == message.KindEpochs {
 		return f // refusals and closings are no outcomes
 	}
-	if _, number, _ := pbft.RequestOf(f); pbft.ThreadOf(f) != q.thread || number != q.number {
+	if _, number, _ := message.RequestOf(f); message.ThreadOf(f) != q.thread || number != q.number {
 		return nil
 	}
-	if q.kind == pbft.KindProbe && cfg == c.cfg {
+	if q.kind == message.KindProbe && cfg == c.cfg {
 		if c.reports.Add(seat); c.reports.Len() >= cfg.Size().Quorum() {
 			c.probeAt = 0
 		}

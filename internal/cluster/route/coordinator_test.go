@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // liar takes the place of spareNode and coordinates for group 0. It repeats all requests
@@ -21,7 +21,7 @@ type liar struct {
 	withhold atomic.Bool // it passes on only probes
 	forged   atomic.Int64
 
-	cfg               *pbft.Config
+	cfg               *message.Config
 	signers           []auth.Signer // of member 0 and spareNode
 	victim            auth.PublicKey
 	members           []*transport.Link
@@ -67,7 +67,7 @@ func (l *liar) receive(r transport.Received) {
 	case *control.Forward:
 		l.callers[p.Nonce] = r.From
 		frames, question := [][]byte{r.Frame}, m.Open(auth.Ed25519{})
-		if pbft.Kind(question.Kind) == pbft.KindRequest {
+		if message.Kind(question.Kind) == message.KindRequest {
 			if l.forge(p, question); l.withhold.Load() {
 				return
 			}
@@ -82,8 +82,8 @@ func (l *liar) receive(r transport.Received) {
 
 // forge claims in every member's name that a request has executed.
 func (l *liar) forge(p control.Packet, request *wire.Frame) {
-	session, number, _ := pbft.RequestOf(request)
-	reply := pbft.Reply{Session: pbft.SessionID(session), Number: number, Seq: 1, Full: true, Digest: pbft.ResultDigest(nil)}
+	session, number, _ := message.RequestOf(request)
+	reply := message.Reply{Session: message.SessionID(session), Number: number, Seq: 1, Full: true, Digest: message.ResultDigest(nil)}
 	caller := l.callers[p.Nonce]
 	caller.Send(l.answers...)
 	for seat, member := range l.cfg.Members {

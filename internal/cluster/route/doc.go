@@ -3,7 +3,7 @@
 //
 // A [Table] holds the verified part of the directory that a client has needed so far.
 // A [Path] chooses the group for one keyspace. Its driver keeps the session on that
-// group with pbft.Client.Follow, which resends the same request frames and discards
+// group with session.Client.Follow, which resends the same request frames and discards
 // all answers so far: answers of different groups or epochs never count together.
 //
 // Routes affect only latency. A group refuses every keyspace that it does not serve,

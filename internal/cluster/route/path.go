@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"cmp"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Intervals in ticks. Each doubles from its minimum until an operation is answered.
@@ -20,11 +21,11 @@ const (
 )
 
 // backoff is the last of a series of intervals, or 0 before the first.
-type backoff pbft.Ticks
+type backoff message.Ticks
 
-func (b *backoff) next(least, most pbft.Ticks) pbft.Ticks {
+func (b *backoff) next(least, most message.Ticks) message.Ticks {
 	*b = flow.Backoff(*b, backoff(least), backoff(most))
-	return pbft.Ticks(*b)
+	return message.Ticks(*b)
 }
 
 // Path chooses the group for one keyspace. During a move it alternates between the
@@ -41,8 +42,8 @@ type Path struct {
 	refused, denied quorum.Set // seats of group
 	doubted         bool       // a refresh is due
 
-	switchAt, refreshAt, timeoutAt pbft.Ticks // 0: not scheduled
-	refreshedAt                    pbft.Ticks
+	switchAt, refreshAt, timeoutAt message.Ticks // 0: not scheduled
+	refreshedAt                    message.Ticks
 	switches, refreshes, timeouts  backoff
 	turn                           int
 }
@@ -147,12 +148,12 @@ type Action struct {
 	Refresh *control.GetRoute
 	Turn    int
 	Explore bool // connect to more of the table's nodes
-	Resend  bool // members have dropped requests or the watch: call pbft.Client.Resend
+	Resend  bool // members have dropped requests or the watch: call session.Client.Resend
 	Wake    bool // Step is wanted at the next tick even if nothing is outstanding
 }
 
 // Step makes the decisions that are due. Call it at every tick while anything is outstanding.
-func (p *Path) Step(now pbft.Ticks, s Situation) (a Action) {
+func (p *Path) Step(now message.Ticks, s Situation) (a Action) {
 	weak := p.Group().Config.Size().Weak()
 	if p.switchAt == 0 && (p.refused|p.denied).Len() >= weak {
 		p.switchAt, p.doubted = now+p.switches.next(minSwitch, maxSwitch), true

@@ -6,15 +6,15 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // policySource is a node's copy of a directory with many clients, and the table of one of them.

@@ -19,13 +19,13 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // dialGroupZero links a key to nodes 0 to 3 without a client.
@@ -52,8 +52,8 @@ func (c *cluster) wantRefused(number int, question *wire.Frame) {
 			p, _ := control.Decode(cfg.Cluster, f)
 			if refusal, ok := p.Body.(*control.Refusal); ok && refusal.Reason == control.Denied {
 				denied[r.From.Key()] = true
-			} else if m, err := pbft.Decode(cfg, f); err == nil && pbft.ThreadOf(f) == pbft.ThreadOf(question) && reveals(m) {
-				c.t.Fatalf("a forbidden %v is answered", pbft.Kind(question.Kind))
+			} else if m, err := message.Decode(cfg, f); err == nil && message.ThreadOf(f) == message.ThreadOf(question) && reveals(m) {
+				c.t.Fatalf("a forbidden %v is answered", message.Kind(question.Kind))
 			}
 		}
 		if len(denied) == len(links) {
@@ -62,16 +62,16 @@ func (c *cluster) wantRefused(number int, question *wire.Frame) {
 		for _, link := range links {
 			link.Send(question.Raw())
 		}
-		return fmt.Errorf("%d members have denied a %v", len(denied), pbft.Kind(question.Kind))
+		return fmt.Errorf("%d members have denied a %v", len(denied), message.Kind(question.Kind))
 	})
 }
 
-func reveals(m *pbft.Message) bool {
+func reveals(m *message.Message) bool {
 	if p, ok := m.Reply(); ok {
 		return p.Status.Definite()
 	}
 	a, ok := m.ReadAnswer()
-	return !ok || slices.ContainsFunc(a.Items, func(x pbft.ReadItem) bool { return x.Kind == pbft.ReadRows })
+	return !ok || slices.ContainsFunc(a.Items, func(x message.ReadItem) bool { return x.Kind == message.ReadRows })
 }
 
 func serveEtcd(t *testing.T, c *client.Client) *grpc.ClientConn {
@@ -134,13 +134,13 @@ func TestConfinedAndReadOnlyKeys(t *testing.T) {
 
 	cfg, secret := owner.Config(), []byte("secret")
 	put, get := [][]byte{kv.Put{Key: counter.Key}.Encode()}, [][]byte{kv.Range{Interval: counter}.Encode()}
-	q := pbft.Request{Keyspace: secret, Number: 1}
+	q := message.Request{Keyspace: secret, Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(time.Now().UnixMilli()))
-	c.wantRefused(reader, pbft.NewRequest(cfg, signer(reader), q, put).Frame())
-	c.wantRefused(confined, pbft.NewRequest(cfg, signer(confined), q, put).Frame())
-	c.wantRefused(confined, pbft.NewRequest(cfg, signer(confined), q, get).Frame())
-	c.wantRefused(confined, (&pbft.Read{Nonce: 7, Keyspace: secret, Ops: get}).Frame(cfg))
-	c.wantRefused(confined, (&pbft.Watch{Nonce: 8, Keyspace: secret}).Frame(cfg))
+	c.wantRefused(reader, message.NewRequest(cfg, signer(reader), q, put).Frame())
+	c.wantRefused(confined, message.NewRequest(cfg, signer(confined), q, put).Frame())
+	c.wantRefused(confined, message.NewRequest(cfg, signer(confined), q, get).Frame())
+	c.wantRefused(confined, (&message.Read{Nonce: 7, Keyspace: secret, Ops: get}).Frame(cfg))
+	c.wantRefused(confined, (&message.Watch{Nonce: 8, Keyspace: secret}).Frame(cfg))
 	wantCount(t, owner, 1)
 
 	open := watch(t, app)

@@ -8,17 +8,17 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Test keys by number. A node's number is its ID. A running cluster has keys of its own.
@@ -83,7 +83,7 @@ func moving(first *directory.Copy, version uint64, stage directory.Stage) *direc
 func TestPathDuringAMove(t *testing.T) {
 	table, first := newTable(t)
 	name := []byte(keyspaceIn(0, "k"))
-	path, now := table.Path(name), pbft.Ticks(0)
+	path, now := table.Path(name), message.Ticks(0)
 	expect := func(what string, ticks int, refusers []int, group uint64, refresh bool) {
 		t.Helper()
 		for _, id := range refusers {
@@ -117,7 +117,7 @@ func TestNoRefreshWithoutADirectory(t *testing.T) {
 	table, _ := newTable(t)
 	table.HasDirectory = false
 	path := table.Path([]byte("k"))
-	for now := range pbft.Ticks(1000) {
+	for now := range message.Ticks(1000) {
 		if path.Step(now, route.Situation{Waiting: true}).Refresh != nil {
 			t.Fatal("a timeout sends a control message to protocol 1 nodes")
 		}
@@ -129,11 +129,11 @@ func TestCoordinatorAcceptsOnlySignedAnswersToItsQuestions(t *testing.T) {
 	cfg, me := table.Group(0).Config, public(clientKey)
 	c := route.NewCoordinator(signer(clientKey), auth.Ed25519{}, 1)
 	request := func(number uint64) *wire.Frame {
-		return pbft.NewRequest(cfg, signer(clientKey), pbft.Request{Keyspace: []byte("k"), Number: number}, nil).Frame()
+		return message.NewRequest(cfg, signer(clientKey), message.Request{Keyspace: []byte("k"), Number: number}, nil).Frame()
 	}
 	c.Forward(request(1))
 	c.Forward(request(2))
-	asked, reply := request(1).Digest(), (&pbft.Reply{Number: 1}).Frame(cfg, 0)
+	asked, reply := request(1).Digest(), (&message.Reply{Number: 1}).Frame(cfg, 0)
 	edited := func(a *control.SignedAnswer) *control.SignedAnswer {
 		a.Client, a.Member, a.Question, a.Frame = me, public(0), asked, reply.Raw()
 		return a
@@ -143,7 +143,7 @@ func TestCoordinatorAcceptsOnlySignedAnswersToItsQuestions(t *testing.T) {
 		"another client":  control.SignAnswer(signer(0), public(101), asked, reply),
 		"another request": control.SignAnswer(signer(0), me, request(2).Digest(), reply),
 		"never sent":      control.SignAnswer(signer(0), me, request(3).Digest(), reply),
-		"another result":  control.SignAnswer(signer(0), me, asked, (&pbft.Reply{Number: 2}).Frame(cfg, 0)),
+		"another result":  control.SignAnswer(signer(0), me, asked, (&message.Reply{Number: 2}).Frame(cfg, 0)),
 	} {
 		if c.Open(cfg, a) != nil || c.Open(cfg, edited(a)) != nil {
 			t.Errorf("%s: accepted", name)
@@ -157,13 +157,13 @@ func TestCoordinatorAcceptsOnlySignedAnswersToItsQuestions(t *testing.T) {
 func TestCoordinatorNeedsAQuorumAndMovesOn(t *testing.T) {
 	table, _ := newTable(t)
 	cfg, nodes := table.Group(0).Config, []auth.PublicKey{public(4), public(5)}
-	c, now := route.NewCoordinator(signer(clientKey), auth.Ed25519{}, 1), pbft.Ticks(0)
-	expect := func(what string, after pbft.Ticks, waited route.Ages, reporters []int, node int, healthy bool) {
+	c, now := route.NewCoordinator(signer(clientKey), auth.Ed25519{}, 1), message.Ticks(0)
+	expect := func(what string, after message.Ticks, waited route.Ages, reporters []int, node int, healthy bool) {
 		t.Helper()
 		now += after
 		if probe := c.Step(now, cfg, nodes, waited); probe != nil {
 			c.Forward(probe)
-			report := &pbft.Report{Nonce: binary.BigEndian.Uint64(probe.Body)}
+			report := &message.Report{Nonce: binary.BigEndian.Uint64(probe.Body)}
 			for _, seat := range reporters {
 				c.Open(cfg, control.SignAnswer(signer(seat), public(clientKey), probe.Digest(), report.Frame(cfg, seat)))
 			}
@@ -191,13 +191,13 @@ func TestCoordinatorNeedsAQuorumAndMovesOn(t *testing.T) {
 func TestCoordinatorThatDelaysInTimeIsReplaced(t *testing.T) {
 	table, _ := newTable(t)
 	cfg, nodes := table.Group(0).Config, []auth.PublicKey{public(4), public(5)}
-	for took, want := range map[[2]pbft.Ticks]int{{20, 1}: 0, {90, 1}: 1, {90, 90}: 3} {
-		c, switches, age := route.NewCoordinator(signer(clientKey), auth.Ed25519{}, 1), -1, pbft.Ticks(0)
-		for now := range pbft.Ticks(6000) {
+	for took, want := range map[[2]message.Ticks]int{{20, 1}: 0, {90, 1}: 1, {90, 90}: 3} {
+		c, switches, age := route.NewCoordinator(signer(clientKey), auth.Ed25519{}, 1), -1, message.Ticks(0)
+		for now := range message.Ticks(6000) {
 			if probe := c.Step(now, cfg, nodes, route.Ages{InFlight: age}); probe != nil {
 				switches++
 				c.Forward(probe)
-				report := &pbft.Report{Nonce: binary.BigEndian.Uint64(probe.Body)}
+				report := &message.Report{Nonce: binary.BigEndian.Uint64(probe.Body)}
 				for seat := range 3 {
 					c.Open(cfg, control.SignAnswer(signer(seat), public(clientKey), probe.Digest(), report.Frame(cfg, seat)))
 				}
@@ -213,7 +213,7 @@ func TestCoordinatorThatDelaysInTimeIsReplaced(t *testing.T) {
 // FuzzUnsignedAnswers checks that no packet changes the routes or opens without signatures.
 func FuzzUnsignedAnswers(f *testing.F) {
 	table, first := newTable(f)
-	frame := (&pbft.Probe{}).Frame(first.Epoch.Config).Raw()
+	frame := (&message.Probe{}).Frame(first.Epoch.Config).Raw()
 	for _, m := range []control.Message{&control.Route{Rows: []directory.Proof{first.Prove(directory.GroupRow(1))}}, &control.Forward{Frame: frame}, &control.SignedAnswer{Frame: frame}} {
 		f.Add(codec.Encode(&control.Packet{Body: m}))
 	}

@@ -5,15 +5,16 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // publisher is a group 0 that certifies routes without running.
@@ -181,13 +182,13 @@ func TestCoordinatorPassesOnNoReadsOrForeignAnswers(t *testing.T) {
 	table, _ := newTable(t)
 	cfg, me, nodes := table.Group(0).Config, public(clientKey), []auth.PublicKey{public(4)}
 	c := route.NewCoordinator(signer(clientKey), auth.Ed25519{}, 1)
-	if c.Forward((&pbft.Read{Keyspace: []byte("k"), Ops: [][]byte{{1}}}).Frame(cfg)) != nil {
+	if c.Forward((&message.Read{Keyspace: []byte("k"), Ops: [][]byte{{1}}}).Frame(cfg)) != nil {
 		t.Error("an unordered read was forwarded")
 	}
 	probe := c.Step(1, cfg, nodes, route.Ages{})
 	c.Forward(probe)
-	report := func(to *pbft.Config, seat int, nonce uint64) *wire.Frame {
-		return c.Open(to, control.SignAnswer(signer(seat), me, probe.Digest(), (&pbft.Report{Nonce: nonce}).Frame(to, seat)))
+	report := func(to *message.Config, seat int, nonce uint64) *wire.Frame {
+		return c.Open(to, control.SignAnswer(signer(seat), me, probe.Digest(), (&message.Report{Nonce: nonce}).Frame(to, seat)))
 	}
 	nonce, later := binary.BigEndian.Uint64(probe.Body), *cfg
 	if report(cfg, 0, nonce+1) != nil {

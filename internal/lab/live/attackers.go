@@ -18,13 +18,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // insider is the replica whose key hostile replicas use; it runs beside them.
@@ -35,7 +35,7 @@ type attacker struct {
 	ctx     context.Context
 	dir     string
 	genesis *client.Genesis
-	cfg     *pbft.Config
+	cfg     *message.Config
 	share   float64 // of all processors, for burn
 }
 
@@ -150,17 +150,17 @@ func (a *attacker) flood(key ed25519.PrivateKey, count int, next func(n int) *wi
 }
 
 // header is that of a frame by the insider.
-func (a *attacker) header(kind pbft.Kind) wire.Header {
+func (a *attacker) header(kind message.Kind) wire.Header {
 	return wire.Header{Kind: uint8(kind), Cluster: a.cfg.Cluster, Group: a.cfg.Group, Epoch: a.cfg.Epoch, Author: insider}
 }
 
 // request is a valid one of the second client.
-func (a *attacker) request(key ed25519.PrivateKey, session pbft.SessionID, number uint64) *wire.Frame {
+func (a *attacker) request(key ed25519.PrivateKey, session message.SessionID, number uint64) *wire.Frame {
 	op := kv.Put{Key: fmt.Appendf(nil, "attack/%d", number), Value: []byte("x")}.Encode()
-	return pbft.NewRequest(a.cfg, auth.NewSigner(key), pbft.Request{Keyspace: []byte("attack"), Session: session, Number: number}, [][]byte{op}).Frame()
+	return message.NewRequest(a.cfg, auth.NewSigner(key), message.Request{Keyspace: []byte("attack"), Session: session, Number: number}, [][]byte{op}).Frame()
 }
 
-func newSession() (id pbft.SessionID) {
+func newSession() (id message.SessionID) {
 	rand.Read(id[:])
 	binary.BigEndian.PutUint64(id[:8], uint64(time.Now().UnixMilli()))
 	return id
@@ -273,7 +273,7 @@ func (a *attacker) junk() error {
 		w.U64(view)
 		w.U64(seq + 1 + uint64(n%32))
 		w.Raw(random64(nil)[:32])
-		return wire.EncodeSigned(a.header(pbft.KindPrepare), w.B, random64)
+		return wire.EncodeSigned(a.header(message.KindPrepare), w.B, random64)
 	})
 }
 
@@ -292,13 +292,13 @@ func (a *attacker) fetches() error {
 		var w wire.Writer
 		switch n % 3 {
 		case 0:
-			w.U16(pbft.MaxFetch)
-			for range pbft.MaxFetch / 2 {
+			w.U16(message.MaxFetch)
+			for range message.MaxFetch / 2 {
 				w.Raw(random64(nil))
 			}
-			return wire.Encode(a.header(pbft.KindFetch), w.B)
+			return wire.Encode(a.header(message.KindFetch), w.B)
 		case 1:
-			q := pbft.StateFetch{ID: uint64(n), Seq: pbft.Seq(seq)}
+			q := message.StateFetch{ID: uint64(n), Seq: message.Seq(seq)}
 			return q.Frame(a.cfg, insider)
 		}
 		w.U64(view)
@@ -310,7 +310,7 @@ func (a *attacker) fetches() error {
 		w.Bool(true) // an answer is wanted
 		w.U64(0)
 		w.U16(0)
-		return wire.Encode(a.header(pbft.KindStatus), w.B)
+		return wire.Encode(a.header(message.KindStatus), w.B)
 	})
 }
 
@@ -331,7 +331,7 @@ func (a *attacker) viewChanges() error {
 		w.U64(view + 1 + uint64(n))
 		w.U16(0) // no stable certificate
 		w.U16(0) // nothing prepared
-		return wire.EncodeSigned(a.header(pbft.KindViewChange), w.B, signer.Sign)
+		return wire.EncodeSigned(a.header(message.KindViewChange), w.B, signer.Sign)
 	})
 }
 

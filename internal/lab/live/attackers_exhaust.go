@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // strangers has no key of the cluster. It completes handshakes with a key of its own making,

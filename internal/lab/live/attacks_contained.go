@@ -13,8 +13,8 @@ import (
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/proxy"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/transport"
 )
 
 const (

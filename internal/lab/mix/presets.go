@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/lab/apps"
 	"github.com/tagma-db/tagma/internal/lab/model"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // preset fits a run with fixed entries to one purpose. Runs whose seed draws the entries have the zero preset.

@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Options describe a Habit.
@@ -69,7 +69,7 @@ func (h *Habit) Next(now int64) Request {
 	}
 	h.keyspace, h.now = keyspace, now
 	r := Request{Keyspace: keyspace}
-	for count := h.widest("operations", 1, 64, pbft.MaxOperations); len(r.Ops) < count && r.Bytes < h.RequestBytes; {
+	for count := h.widest("operations", 1, 64, message.MaxOperations); len(r.Ops) < count && r.Bytes < h.RequestBytes; {
 		op := from[len(r.Ops)%len(from)].draw(h)
 		r.Ops, r.Bytes = append(r.Ops, op), r.Bytes+len(op.Encode())
 	}
@@ -83,7 +83,7 @@ func (h *Habit) ownKeyspace() string {
 	case 1:
 		return h.header().RootNames()[0]
 	}
-	return string(h.name("own keyspace", h.Prefix, pbft.MaxKeyspace))
+	return string(h.name("own keyspace", h.Prefix, message.MaxKeyspace))
 }
 
 // choice returns one of some values, and always the same for a subject.

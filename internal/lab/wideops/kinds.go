@@ -6,10 +6,10 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // kind draws the operations of the type in package kv that has its name.
@@ -195,7 +195,7 @@ func (h *Habit) manifest(part kv.Txn) []byte {
 		m.Deadline = h.now + twophase.Window - 1000
 	}
 	m.Parts = list(h.widest("parts", 2, twophase.NarrowParts, twophase.MaxParts), func() twophase.Member {
-		return twophase.Member{Keyspace: string(h.name("peer", prefix, pbft.MaxKeyspace)), Digest: digest}
+		return twophase.Member{Keyspace: string(h.name("peer", prefix, message.MaxKeyspace)), Digest: digest}
 	})
 	m.Parts[h.choice("own place", 0, 0, 1)].Keyspace = h.keyspace
 	return m.Encode()

@@ -7,8 +7,8 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/state/trail"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // maxSentence bounds the bytes of a command's text and of a refusal's.

@@ -18,6 +18,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -28,7 +29,6 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(m) }
@@ -49,7 +49,7 @@ func startCluster(t testing.TB, settings map[string]string) *testcluster.Cluster
 }
 
 func startClusterWith(t testing.TB, settings map[string]string, o node.Options) *testcluster.Cluster {
-	params, genesis := pbft.Defaults(), testcluster.Genesis(4)
+	params, genesis := message.Defaults(), testcluster.Genesis(4)
 	params.Quiet = 10
 	genesis.Params, genesis.Settings, genesis.Demo = client.NewGenesisParams(params), settings, o.Behave != nil || o.ClockError != nil
 	return testcluster.Start(t, genesis, o)

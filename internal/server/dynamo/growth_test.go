@@ -13,10 +13,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -27,8 +29,6 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -58,7 +58,7 @@ type workCounter struct {
 
 type requestAt struct {
 	seat    int
-	session pbft.SessionID
+	session message.SessionID
 	number  uint64
 }
 
@@ -76,17 +76,17 @@ func (c *workCounter) take() (most work) {
 type countingOutbox struct {
 	host.Outbox
 	counter *workCounter
-	cfg     *pbft.Config
+	cfg     *message.Config
 	seat    int
 }
 
-func (c *workCounter) behave(cfg *pbft.Config, seat int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+func (c *workCounter) behave(cfg *message.Config, seat int, _ auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 	return countingOutbox{next, c, cfg, seat}, nil
 }
 
 func (o countingOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
 	defer o.Outbox.ToClient(key, f)
-	m, err := pbft.Decode(o.cfg, f)
+	m, err := message.Decode(o.cfg, f)
 	if err != nil || !slices.Contains(o.counter.keys, key) {
 		return
 	}

@@ -8,13 +8,15 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/shardwalk"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
@@ -22,9 +24,7 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // clientLiar is honest with replicas, which would otherwise convict it and take its seats.
@@ -38,7 +38,7 @@ func (l clientLiar) ToReplica(seat int, f *wire.Frame) { l.honest.ToReplica(seat
 // startGroupsWithALiar starts eight nodes. One is in both groups, and falsifies its answers.
 func startGroupsWithALiar(t *testing.T) *testcluster.Cluster {
 	const half = directory.Space / 2
-	params, genesis := pbft.Defaults(), testcluster.Genesis(8)
+	params, genesis := message.Defaults(), testcluster.Genesis(8)
 	params.Quiet = 10
 	genesis.Params, genesis.Demo = client.NewGenesisParams(params), true
 	genesis.Groups = []files.GenesisGroup{
@@ -49,7 +49,7 @@ func startGroupsWithALiar(t *testing.T) *testcluster.Cluster {
 	for _, id := range []int{0, 1, 2, 4, 5, 6, 7} {
 		cluster.Start(id, node.Options{})
 	}
-	cluster.Start(3, node.Options{Behave: func(cfg *pbft.Config, self int, signer auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {
+	cluster.Start(3, node.Options{Behave: func(cfg *message.Config, self int, signer auth.Signer, next host.Outbox, after func(message.Ticks, func())) (host.Outbox, error) {
 		liar, err := sim.Behaviour("lie", cfg, self, signer, next, after)
 		return clientLiar{liar, next}, err
 	}})

@@ -14,16 +14,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // increment adds 1 to "n" of an item.
@@ -114,7 +114,7 @@ func (o lossyOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
 func TestUnknownOutcomeIsStatus500AndIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	var silent atomic.Bool
-	cluster := startClusterWith(t, nil, node.Options{Behave: func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+	cluster := startClusterWith(t, nil, node.Options{Behave: func(_ *message.Config, _ int, _ auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 		return lossyOutbox{next, &silent}, nil
 	}})
 	w, impatient := newWorld(t, cluster), cluster.Options

@@ -5,13 +5,14 @@ import (
 	"encoding/binary"
 	"sync"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Of returns this build's fingerprint at a version that it supports.
@@ -62,18 +63,18 @@ var keyspace = []byte("fingerprint")
 // replica is a group of one, which is also its own client and operator.
 type replica struct {
 	environment
-	cfg     *pbft.Config
+	cfg     *message.Config
 	host    *host.Host
-	now     pbft.Ticks
+	now     message.Ticks
 	wall    int64
-	request pbft.Request // the last
-	stable  pbft.Seq
+	request message.Request // the last
+	stable  message.Seq
 	root    wire.Digest // at stable, or the chain that noteStable makes
 }
 
 func start(version int) *replica {
 	r := &replica{now: 1, wall: 1_700_000_000_000}
-	r.cfg = &pbft.Config{Members: []auth.PublicKey{r.Public()}, Params: pbft.Defaults()}
+	r.cfg = &message.Config{Members: []auth.PublicKey{r.Public()}, Params: message.Defaults()}
 	r.cfg.Params.Window, r.cfg.Params.Interval, r.cfg.Params.IntervalSize = 8, 16, 32<<10
 	o := host.Options{
 		Config: r.cfg, Protocol: version, Machine: kv.Machine{}, Store: storage.NewMemRows(), Sessions: host.DefaultSessions(),
@@ -120,7 +121,7 @@ func (r *replica) orderAs(s auth.Signer, keyspace []byte, ops ...[]byte) {
 	r.now, r.wall = r.now+1, r.wall+slotMillis
 	r.request.Keyspace, r.request.Number = keyspace, r.request.Number+1
 	r.host.Begin(r.now, r.wall)
-	r.host.Receive(host.Source{Replica: pbft.FromClient, Client: r.Public()}, pbft.NewRequest(r.cfg, s, r.request, ops).Frame())
+	r.host.Receive(host.Source{Replica: pbft.FromClient, Client: r.Public()}, message.NewRequest(r.cfg, s, r.request, ops).Frame())
 	r.endRound()
 }
 

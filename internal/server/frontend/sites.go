@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // site is a keyspace with its addresses.
@@ -46,8 +46,8 @@ func (o *Options) sites() (all sites, err error) {
 	}
 	for _, text := range o.Serve {
 		name, addresses, ok := strings.Cut(text, "=")
-		if !ok || name == "" || len(name) > pbft.MaxKeyspace {
-			return nil, advice.Usage("write KEYSPACE=ADDRESSES, such as events=127.0.0.1:2479", "--serve %q does not begin with a keyspace's name of 1 to %d bytes and =", text, pbft.MaxKeyspace)
+		if !ok || name == "" || len(name) > message.MaxKeyspace {
+			return nil, advice.Usage("write KEYSPACE=ADDRESSES, such as events=127.0.0.1:2479", "--serve %q does not begin with a keyspace's name of 1 to %d bytes and =", text, message.MaxKeyspace)
 		}
 		if err := all.add(site{keyspace: name, flag: "--serve", given: "--serve " + text}, addresses); err != nil {
 			return nil, err

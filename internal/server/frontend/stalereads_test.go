@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/gateway"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // answerCounter counts the answers to reads that replicas send.
@@ -23,7 +23,7 @@ type answerCounter struct {
 }
 
 func (o answerCounter) ToClient(key auth.PublicKey, f *wire.Frame) {
-	if pbft.Kind(f.Kind) == pbft.KindReadAnswer {
+	if message.Kind(f.Kind) == message.KindReadAnswer {
 		o.answers.Add(1)
 	}
 	o.Outbox.ToClient(key, f)
@@ -34,7 +34,7 @@ func TestStaleReadsTakeTwoAnswersOfFour(t *testing.T) {
 	var answers atomic.Int64
 	genesis := testcluster.Genesis(4)
 	genesis.Demo = true
-	cluster := testcluster.Start(t, genesis, node.Options{Behave: func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+	cluster := testcluster.Start(t, genesis, node.Options{Behave: func(_ *message.Config, _ int, _ auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 		return answerCounter{next, &answers}, nil
 	}})
 	c := testcluster.Connect(t, cluster.Options)

@@ -5,11 +5,12 @@ import (
 	"context"
 	"sync"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // Query is the read of the cluster keyspace that a node answers with its ID. Nodes
@@ -18,7 +19,7 @@ const Query = "machine?"
 
 // Group is a group whose members can be asked for their machine.
 type Group struct {
-	Config    *pbft.Config
+	Config    *message.Config
 	Members   *placement.Configuration
 	Addresses map[int]string      // overrides, by member
 	Identity  *transport.Identity // of a client, or of a member, which is then not asked
@@ -32,7 +33,7 @@ func (g Group) Ask(ctx context.Context) ID { return g.ask(ctx, false) }
 func (g Group) Await(ctx context.Context) ID { return g.ask(ctx, true) }
 
 func (g Group) ask(ctx context.Context, patient bool) ID {
-	query := (&pbft.Read{Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{[]byte(Query)}}).Frame(g.Config).Raw()
+	query := (&message.Read{Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{[]byte(Query)}}).Frame(g.Config).Raw()
 	inbox, failed := transport.NewInbox(0), make(chan transport.Key, len(g.Members.Nodes))
 	defer inbox.Close()
 	pending, votes := map[transport.Key]bool{}, map[ID]int{}
@@ -77,7 +78,7 @@ func (g Group) decode(frame []byte) ID {
 	if err != nil {
 		return ID{}
 	}
-	if m, err := pbft.Decode(g.Config, f); err == nil {
+	if m, err := message.Decode(g.Config, f); err == nil {
 		if a, ok := m.ReadAnswer(); ok && len(a.Items) == 1 {
 			return Parse(string(a.Items[0].Result))
 		}

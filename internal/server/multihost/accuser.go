@@ -6,11 +6,11 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // accusePause is the longest pause between two transmissions of a short proof.
@@ -26,7 +26,7 @@ type accusation struct {
 // send repeats the message. Each pause also allows for the time that all its copies take.
 func (a *accusation) send(e *env) {
 	if keepers := e.dir.Epoch.Members; a.repeat.due(&e.clock, accusePause) {
-		a.repeat.next += pbft.Ticks(flow.Transit(len(keepers.Nodes) * len(a.message.Proof)))
+		a.repeat.next += message.Ticks(flow.Transit(len(keepers.Nodes) * len(a.message.Proof)))
 		e.out.multicast(keepers, 0, &a.message)
 	}
 }
@@ -40,8 +40,8 @@ type accuser struct {
 }
 
 // collectEvidence extends a host.Options.Record, which may be nil, so that the replica hears of signed evidence.
-func (n *Node) collectEvidence(r *Replica, record func(*pbft.Evidence, []wire.Digest)) func(*pbft.Evidence, []wire.Digest) {
-	return func(e *pbft.Evidence, dropped []wire.Digest) {
+func (n *Node) collectEvidence(r *Replica, record func(*message.Evidence, []wire.Digest)) func(*message.Evidence, []wire.Digest) {
+	return func(e *message.Evidence, dropped []wire.Digest) {
 		if e.Charge.Signed() {
 			r.found = append(r.found, e)
 			n.clock.soon()
@@ -59,7 +59,7 @@ func (a *accuser) take(r *Replica) {
 		if p == nil {
 			continue
 		}
-		f, equivocation := e.Frames[0], e.Charge == pbft.ChargeEquivocation
+		f, equivocation := e.Frames[0], e.Charge == message.ChargeEquivocation
 		start, known := directory.EpochStart{}, true
 		if !equivocation {
 			start, known = r.epochStart(f.Epoch)
@@ -69,7 +69,7 @@ func (a *accuser) take(r *Replica) {
 		}
 		at := slices.IndexFunc(a.pending, func(old *accusation) bool {
 			x := old.proof.Evidence
-			return old.proof.Accused() == p.Accused() && x.Frames[0].Group == f.Group && (x.Charge == pbft.ChargeEquivocation) == equivocation
+			return old.proof.Accused() == p.Accused() && x.Frames[0].Group == f.Group && (x.Charge == message.ChargeEquivocation) == equivocation
 		})
 		if at >= 0 && a.pending[at].proof.Evidence.Frames[0].Epoch >= f.Epoch {
 			continue

@@ -4,12 +4,12 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // claims holds the last Progress from members of other groups, by group and sender.

@@ -6,32 +6,32 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // configOf returns the first epoch of a node's group, and its seat there.
-func (r *rig) configOf(node int) (*pbft.Config, int) {
+func (r *rig) configOf(node int) (*message.Config, int) {
 	return r.source.Group(uint64(node / 4)).Config(r.source.Epoch.Config), node % 4
 }
 
 // checkpointOf signs a body in the name of a node, with the key of signer.
 func (r *rig) checkpointOf(node, signer int, body []byte) *wire.Frame {
 	cfg, seat := r.configOf(node)
-	h := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: rigCluster, Group: cfg.Group, Author: uint16(seat)}
+	h := wire.Header{Kind: uint8(message.KindCheckpoint), Cluster: rigCluster, Group: cfg.Group, Author: uint16(seat)}
 	return wire.EncodeSigned(h, body, rigSigners[signer].Sign)
 }
 
 // equivocationOf returns two checkpoints of a node for a slot. They prove a lie if signer is that node.
-func (r *rig) equivocationOf(node, signer int, slot byte) *pbft.Evidence {
-	e := &pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: node % 4}
+func (r *rig) equivocationOf(node, signer int, slot byte) *message.Evidence {
+	e := &message.Evidence{Charge: message.ChargeEquivocation, Culprit: node % 4}
 	for root := range byte(2) {
 		body := make([]byte, 80)
 		body[7], body[16] = slot, root
@@ -41,16 +41,16 @@ func (r *rig) equivocationOf(node, signer int, slot byte) *pbft.Evidence {
 	return e
 }
 
-func (r *rig) invalidOf(node, size int) *pbft.Evidence {
-	return &pbft.Evidence{Charge: pbft.ChargeInvalid, Culprit: node % 4, Frames: []*wire.Frame{r.checkpointOf(node, node, make([]byte, size))}}
+func (r *rig) invalidOf(node, size int) *message.Evidence {
+	return &message.Evidence{Charge: message.ChargeInvalid, Culprit: node % 4, Frames: []*wire.Frame{r.checkpointOf(node, node, make([]byte, size))}}
 }
 
-func (r *rig) accuse(from int, e *pbft.Evidence, sponsored bool) (worth bool) {
+func (r *rig) accuse(from int, e *message.Evidence, sponsored bool) (worth bool) {
 	cfg, _ := r.configOf(4 * int(e.Frames[0].Group))
 	return r.tell(from, 0, &control.Accuse{Proof: codec.Encode(directory.NewLieProof(e, cfg)), Sponsored: sponsored})
 }
 
-func (r *rig) recordConviction(node int, charge pbft.Charge) {
+func (r *rig) recordConviction(node int, charge message.Charge) {
 	r.edit.AddConviction(&directory.Conviction{Offence: directory.Offence{Node: node, Key: keyOf(node), Charge: charge, Group: uint64(node / 4)}})
 	r.announce()
 	r.settle()
@@ -102,7 +102,7 @@ func TestExaminerLimitsWhatOthersCostIt(t *testing.T) {
 	r.accuse(1, r.equivocationOf(6, 6, 1), true)
 	holds(1, 2, "two proofs of one sponsor")
 
-	r.recordConviction(5, pbft.ChargeEquivocation)
+	r.recordConviction(5, message.ChargeEquivocation)
 	holds(0, 0, "the conviction")
 	r.must(r.edit.Run(&directory.ReplaceNode{ID: 4, With: directory.Identity{Node: placement.Node{Key: keyOf(strangerID)}}}))
 	r.announce()
@@ -122,7 +122,7 @@ func TestProofWaitsForAnUpgradeOnlyWhileItsKeyIsCurrent(t *testing.T) {
 	r := foundedRig(t, 4, f)
 	r.restart(r.source.Export())
 	r.settle()
-	r.Replica(1).found = []*pbft.Evidence{r.equivocationOf(5, 5, 1), r.equivocationOf(5, 5, 2)}
+	r.Replica(1).found = []*message.Evidence{r.equivocationOf(5, 5, 1), r.equivocationOf(5, 5, 2)}
 	r.clock.soon()
 	r.settle()
 	r.expect(len(r.accuser.pending) == 1 && len(sentTo[*control.Accuse](r, 0)) == 0, "%d proofs wait, or one was sent", len(r.accuser.pending))
@@ -137,23 +137,23 @@ func TestProofWithoutItsClosingIsNotSent(t *testing.T) {
 	replica, e := r.Replica(1), r.invalidOf(5, 3)
 	later := *replica.Config
 	later.Epoch, e.Frames[0].Epoch = 1, 1
-	replica.Config, replica.found = &later, []*pbft.Evidence{e}
+	replica.Config, replica.found = &later, []*message.Evidence{e}
 	r.accuser.take(replica)
 	r.expect(len(r.accuser.pending) == 0, "a proof waits that group 0 cannot verify")
 }
 
 func TestAtMostFLiarsAreDeposed(t *testing.T) {
 	r := runningRig(t, 4)
-	r.recordConviction(5, pbft.ChargeInvalid)
+	r.recordConviction(5, message.ChargeInvalid)
 	r.expect(r.Replica(1).liars.Len() == 1 && r.Replica(1).liars.Has(1), "the seats %b must not lead", r.Replica(1).liars)
-	r.recordConviction(6, pbft.ChargeInvalid)
+	r.recordConviction(6, message.ChargeInvalid)
 	r.expect(r.Replica(1).liars == 0, "with more than f liars, the seats %b must not lead", r.Replica(1).liars)
 }
 
 func TestDivergedNodeLosesItsSeatWhicheverBuildItNames(t *testing.T) {
 	r := runningRig(t, 0)
 	r.tell(5, 0, &control.Vitals{Build: "another"})
-	r.recordConviction(5, pbft.ChargeDiverged)
+	r.recordConviction(5, message.ChargeDiverged)
 	r.expect(len(r.planning.result) == 1 && r.planning.result[0].Topic == control.TopicRemoval, "the member states %v", r.planning.result)
 }
 
@@ -168,7 +168,7 @@ func TestRemovalIsProposedOnceItsSuccessorHasWaited(t *testing.T) {
 		}
 		r.certify()
 	}
-	r.recordConviction(5, pbft.ChargeDiverged)
+	r.recordConviction(5, message.ChargeDiverged)
 	r.expect(len(r.planning.result) == 0, "during the wait, the member states %v", r.planning.result)
 	r.now += 5 * second
 	r.settle()

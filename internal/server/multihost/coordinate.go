@@ -3,12 +3,12 @@ package multihost
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Forwarded traffic gets only a share of the rate limit between two nodes, so that
@@ -62,7 +62,7 @@ type forwarder struct {
 // of its slow frames as if those clients had sent them.
 type route struct {
 	clients  []auth.PublicKey // that sent requests through it, newest last; at most maxRouteClients
-	took, at pbft.Ticks       // how long its last slow frame had taken, and when
+	took, at message.Ticks    // how long its last slow frame had taken, and when
 }
 
 const maxRouteClients = 64
@@ -75,8 +75,8 @@ type caller struct {
 // answerID is what an answer has in common with its question.
 type answerID struct {
 	client   auth.PublicKey
-	kind     pbft.Kind // 0 if the thread identifies the question
-	thread   pbft.Thread
+	kind     message.Kind // 0 if the thread identifies the question
+	thread   message.Thread
 	number   uint64 // of a request, or the group of closings
 	keyspace string // of a refused request
 }
@@ -89,8 +89,8 @@ type awaited struct {
 }
 
 func threadID(client auth.PublicKey, f *wire.Frame) answerID {
-	_, number, _ := pbft.RequestOf(f)
-	return answerID{client: client, thread: pbft.ThreadOf(f), number: number}
+	_, number, _ := message.RequestOf(f)
+	return answerID{client: client, thread: message.ThreadOf(f), number: number}
 }
 
 func (w *forwarder) within(l *limiter, key auth.PublicKey, f *wire.Frame, limit int) bool {
@@ -115,7 +115,7 @@ func (w *forwarder) onForward(from auth.PublicKey, p control.Packet, m *control.
 		n.follower.noteRequest(f)
 		return false // a member that cannot decode it would slow down this node's link
 	}
-	if kind := pbft.Kind(f.Kind); kind != pbft.KindRequest && kind != pbft.KindWatch && kind != pbft.KindProbe && !n.asksForClock(f) {
+	if kind := message.Kind(f.Kind); kind != message.KindRequest && kind != message.KindWatch && kind != message.KindProbe && !n.asksForClock(f) {
 		return false // a coordinator could repeat an unordered read to see later values
 	}
 	if coordinating {
@@ -175,9 +175,9 @@ func (w *forwarder) serve(p control.Packet, m *control.Forward, f *wire.Frame) {
 	if n.dir.Policy.Client(m.Client) == nil && !n.dir.Head.IsOperator(m.Client) {
 		return // that link would be refused
 	}
-	also := answerID{client: m.Client, kind: pbft.KindEpochs, number: f.Group}
-	if pbft.Kind(f.Kind) == pbft.KindRequest {
-		x, err := pbft.Decode(n.cluster, f)
+	also := answerID{client: m.Client, kind: message.KindEpochs, number: f.Group}
+	if message.Kind(f.Kind) == message.KindRequest {
+		x, err := message.Decode(n.cluster, f)
 		if err != nil {
 			return
 		}
@@ -218,9 +218,9 @@ func (w *forwarder) Reply(client auth.PublicKey, f *wire.Frame) {
 		return
 	}
 	n, id := w.node, threadID(client, f)
-	if pbft.Kind(f.Kind) == pbft.KindEpochs {
-		id = answerID{client: client, kind: pbft.KindEpochs, number: f.Group}
-	} else if f.Kind == control.Kind && id.thread == (pbft.Thread{}) {
+	if message.Kind(f.Kind) == message.KindEpochs {
+		id = answerID{client: client, kind: message.KindEpochs, number: f.Group}
+	} else if f.Kind == control.Kind && id.thread == (message.Thread{}) {
 		p, _ := control.Decode(f.Cluster, f)
 		if r, ok := p.Body.(*control.Refusal); ok {
 			id = answerID{client: client, kind: control.Kind, keyspace: string(r.Keyspace)}
@@ -230,7 +230,7 @@ func (w *forwarder) Reply(client auth.PublicKey, f *wire.Frame) {
 	if !ok || len(f.Raw()) > control.MaxForwarded || !w.within(&w.answers, to.coordinator, f, answerPerNode) {
 		return
 	}
-	if !pbft.IsTentative(f) { // the client may need the final reply too
+	if !message.IsTentative(f) { // the client may need the final reply too
 		w.expected.delete(id)
 	}
 	p := control.Packet{Group: to.group, Nonce: to.nonce, Body: control.SignAnswer(n.o.Signer, client, to.question, f)}

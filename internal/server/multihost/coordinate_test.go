@@ -4,11 +4,11 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // A peer announces a large request of a client, while bytes keep coming from node 8.
@@ -16,7 +16,7 @@ func TestCoordinatorsBytesCountForItsClientsOnly(t *testing.T) {
 	for _, coordinator := range []int{8, 9} {
 		r := runningRig(t, 5)
 		cfg, client := r.Replica(1).Config, keyOf(clientID)
-		q := pbft.NewRequest(cfg, rigSigners[clientID], pbft.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}})
+		q := message.NewRequest(cfg, rigSigners[clientID], message.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}})
 		r.tell(coordinator, 1, control.NewForward(rigSigners[clientID], keyOf(coordinator), q.Frame()))
 		var have wire.Writer
 		have.Bool(false)
@@ -25,11 +25,11 @@ func TestCoordinatorsBytesCountForItsClientsOnly(t *testing.T) {
 		have.Raw(make([]byte, len(wire.Digest{})))
 		have.U32(500_000)
 		have.Raw(client[:])
-		r.deliver(6, wire.Encode(wire.Header{Kind: uint8(pbft.KindHave), Cluster: cfg.Cluster, Group: 1, Epoch: cfg.Epoch, Author: 2}, have.B))
-		for took := range pbft.Ticks(200) {
+		r.deliver(6, wire.Encode(wire.Header{Kind: uint8(message.KindHave), Cluster: cfg.Cluster, Group: 1, Epoch: cfg.Epoch, Author: 2}, have.B))
+		for took := range message.Ticks(200) {
 			r.round(func() { r.Arriving(keyOf(8), 2+took) })
 		}
-		fetched := slices.ContainsFunc(r.sent, func(x sentFrame) bool { return pbft.Kind(x.Kind) == pbft.KindFetch })
+		fetched := slices.ContainsFunc(r.sent, func(x sentFrame) bool { return message.Kind(x.Kind) == message.KindFetch })
 		r.expect(fetched == (coordinator != 8), "through node %d: fetched within 2 s: %t", coordinator, fetched)
 	}
 }
@@ -40,11 +40,11 @@ func TestCoordinatorGetsTheFinalReplyToo(t *testing.T) {
 	r := runningRig(t, 5)
 	r.o.Forwarded = func(auth.PublicKey, *wire.Frame) {} // the test answers in the host's place
 	cfg := r.Replica(1).Config
-	q := pbft.NewRequest(cfg, rigSigners[clientID], pbft.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}})
+	q := message.NewRequest(cfg, rigSigners[clientID], message.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}})
 	r.tell(coordinator, 1, control.NewForward(rigSigners[clientID], keyOf(coordinator), q.Frame()))
 	r.sent = nil
-	for _, status := range []pbft.ReplyStatus{pbft.Tentative, pbft.Done, pbft.Done} {
-		reply := pbft.Reply{Number: q.Number, Seq: 1, Status: status}
+	for _, status := range []message.ReplyStatus{message.Tentative, message.Done, message.Done} {
+		reply := message.Reply{Number: q.Number, Seq: 1, Status: status}
 		r.o.Driver.Reply(keyOf(clientID), reply.Frame(cfg, 1))
 	}
 	answers := len(sentTo[*control.SignedAnswer](r, coordinator))
@@ -61,7 +61,7 @@ func TestCoordinatorPassesSharedSignaturesOnlyAfterTheUpgrade(t *testing.T) {
 		r.restart(r.source.Export())
 		r.settle()
 		client := rigSigners[clientID]
-		q := pbft.NewRequest(r.cluster, client, pbft.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}}).Frame()
+		q := message.NewRequest(r.cluster, client, message.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}}).Frame()
 		wire.SignTogether([]*wire.Frame{q, wire.Encode(q.Header, nil)}, client.Sign)
 		r.tell(clientID, 1, control.NewForward(client, keyOf(coordinator), q))
 		got := len(sentTo[*control.Forward](r, member))

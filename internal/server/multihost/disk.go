@@ -6,12 +6,12 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -32,16 +32,16 @@ type disks struct {
 	*env
 
 	declare backoff
-	trend   int        // the sign of the present size minus the recorded one, if that is worth declaring
-	since   pbft.Ticks // of trend, or of the last jump within it
-	first   int64      // the size at that time
+	trend   int           // the sign of the present size minus the recorded one, if that is worth declaring
+	since   message.Ticks // of trend, or of the last jump within it
+	first   int64         // the size at that time
 	// In group 0: what nodes have declared and the directory lacks. One entry per node ID.
 	declared map[int]declaration
 }
 
 type declaration struct {
 	disk  directory.Disk
-	until pbft.Ticks
+	until message.Ticks
 }
 
 // diskUse is what a disk holds, and how much more it has room for.

@@ -5,19 +5,20 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Receive takes a frame from the holder of a key, and reports whether it was worth its cost.
 func (n *Node) Receive(from auth.PublicKey, f *wire.Frame) (worth bool) {
-	kind := pbft.Kind(f.Kind)
+	kind := message.Kind(f.Kind)
 	switch {
 	case f.Kind == control.Kind:
 		if !n.out.limiter.charge(n.clock.now, from, f) {
@@ -25,20 +26,20 @@ func (n *Node) Receive(from auth.PublicKey, f *wire.Frame) (worth bool) {
 		}
 		p, err := control.Decode(n.cluster.Cluster, f)
 		return err == nil && n.onPacket(from, p)
-	case kind == pbft.KindRequest:
+	case kind == message.KindRequest:
 		return n.onRequest(from, f)
 	}
 	if r := n.Replica(f.Group); r != nil {
-		if kind == pbft.KindBatch { // it may name what lingers here
+		if kind == message.KindBatch { // it may name what lingers here
 			r.notices.endLinger()
 		}
 		return r.Host.Receive(r.source(from), f)
 	}
-	if j := n.joiner(f.Group); j != nil && j.learner != nil && kind == pbft.KindStateBlob {
+	if j := n.joiner(f.Group); j != nil && j.learner != nil && kind == message.KindStateBlob {
 		return !n.takesCopies() || j.learner.Receive(slices.Index(j.learning.Config.Members, from), f) // each part makes it ask for the next
 	}
-	if kind == pbft.KindRead || kind == pbft.KindWatch || kind == pbft.KindProbe {
-		thread := pbft.ThreadOf(f)
+	if kind == message.KindRead || kind == message.KindWatch || kind == message.KindProbe {
+		thread := message.ThreadOf(f)
 		n.out.reply(from, control.Packet{Group: f.Group, Nonce: binary.BigEndian.Uint64(thread[:]), Body: &control.Refusal{Reason: control.NotServed}})
 	}
 	// Peers speak of a group for a moment before this node joins it and after it leaves.
@@ -48,7 +49,7 @@ func (n *Node) Receive(from auth.PublicKey, f *wire.Frame) (worth bool) {
 
 // Arriving says that bytes have come of a frame that has been arriving for so many ticks.
 // All groups share the link.
-func (n *Node) Arriving(from auth.PublicKey, took pbft.Ticks) {
+func (n *Node) Arriving(from auth.PublicKey, took message.Ticks) {
 	if n.dir.NodeOf(from) != nil {
 		n.inflow.Observe(uint64(n.clock.now), uint64(took))
 	}
@@ -61,7 +62,7 @@ func (n *Node) Arriving(from auth.PublicKey, took pbft.Ticks) {
 	}
 }
 
-func (n *Node) arriving(from auth.PublicKey, took pbft.Ticks) {
+func (n *Node) arriving(from auth.PublicKey, took message.Ticks) {
 	for r := range n.Replicas {
 		r.Host.Arriving(r.source(from), took)
 	}
@@ -73,7 +74,7 @@ func (n *Node) onRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
 	if len(n.replicas) == 1 && n.replicas[0].Host != nil {
 		return n.replicas[0].notices.receiveRequest(from, f)
 	}
-	m, err := pbft.Decode(n.cluster, f)
+	m, err := message.Decode(n.cluster, f)
 	if err != nil {
 		return false
 	}
@@ -110,8 +111,8 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 	case *control.Checkpoint:
 		if j := n.joiner(p.Group); j != nil && j.take(m, n.o.Verifier) {
 			n.clock.soon()
-		} else if count := len(m.Closings.List); r != nil && count > 0 && count <= pbft.MaxClosings {
-			r.Host.Receive(host.Source{Replica: pbft.FromClient, Client: from}, (&pbft.Epochs{First: m.Closings.First, Closings: m.Closings.List}).Frame(r.Config))
+		} else if count := len(m.Closings.List); r != nil && count > 0 && count <= message.MaxClosings {
+			r.Host.Receive(host.Source{Replica: pbft.FromClient, Client: from}, (&message.Epochs{First: m.Closings.First, Closings: m.Closings.List}).Frame(r.Config))
 		}
 	case *control.GetProof:
 		if r != nil {
@@ -172,7 +173,7 @@ func (n *Node) onHello(from auth.PublicKey, nonce uint64, m *control.Hello) {
 // onRelay passes a relayed request to a replica, which may be nil.
 func (n *Node) onRelay(from auth.PublicKey, m *control.Relay, r *Replica) (worth bool) {
 	f, err := wire.Decode(m.Request)
-	if err != nil || pbft.Kind(f.Kind) != pbft.KindRequest {
+	if err != nil || message.Kind(f.Kind) != message.KindRequest {
 		return false
 	}
 	if r != nil {

@@ -3,11 +3,11 @@ package multihost
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -29,9 +29,9 @@ type download struct {
 	directory.Download
 	source   hint
 	nonce    uint64
-	began    pbft.Ticks
-	timeout  pbft.Ticks // of the page that was asked for; 0: the slot is free
-	deadline pbft.Ticks
+	began    message.Ticks
+	timeout  message.Ticks // of the page that was asked for; 0: the slot is free
+	deadline message.Ticks
 }
 
 func (d download) running() bool { return d.timeout != 0 }
@@ -71,7 +71,7 @@ func (f *follower) startDownload(d *download) bool {
 	if at < 0 {
 		return false
 	}
-	limit := 2*second + pbft.Ticks(len(f.dir.Nodes)/5)
+	limit := 2*second + message.Ticks(len(f.dir.Nodes)/5)
 	if f.dir.Version == 0 {
 		limit = 120 * second // the size is not known yet
 	}
@@ -81,7 +81,7 @@ func (f *follower) startDownload(d *download) bool {
 	return true
 }
 
-func (f *follower) askPage(d *download, patience pbft.Ticks) {
+func (f *follower) askPage(d *download, patience message.Ticks) {
 	f.downloads.nonce++
 	d.nonce, d.timeout = f.downloads.nonce, f.clock.now+patience
 	f.clock.reached(d.timeout)

@@ -7,7 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 )
 
 func (r *rig) asked(id int) bool { return len(sentTo[*control.GetDirectory](r, id)) > 0 }

@@ -3,16 +3,16 @@ package multihost
 import (
 	"errors"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/attribution"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // ErrStoreBusy is what Open and Remove of a Driver return while it works on a group's closed store.
@@ -26,7 +26,7 @@ type Driver interface {
 	// Reply sends to a client or a node over a link that exists.
 	Reply(to auth.PublicKey, f *wire.Frame)
 	// Open opens or creates the store of the group whose first epoch is given.
-	Open(first *pbft.Config) (Resources, error)
+	Open(first *message.Config) (Resources, error)
 	// Remove deletes the closed store of a group, if there is one.
 	Remove(group uint64) error
 }
@@ -39,7 +39,7 @@ type Resources interface {
 	Start(o host.Options, rec host.Recovery) (*host.Host, error)
 	// Enter is told of each epoch before anything is sent in it. It returns out, or
 	// a misbehaviour that wraps it.
-	Enter(cfg *pbft.Config, members *placement.Configuration, out host.Outbox) host.Outbox
+	Enter(cfg *message.Config, members *placement.Configuration, out host.Outbox) host.Outbox
 	// Close stops the group's background work and forgets its results, calls release,
 	// and closes the store. What was not flushed may be lost, but a driver whose Reader can fail
 	// must flush the store of a condemned group.

@@ -1,10 +1,10 @@
 package multihost
 
 import (
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // env is what the parts of a Node share: its identity, its copy of the directory, the conditions
@@ -13,7 +13,7 @@ type env struct {
 	o       Options
 	key     auth.PublicKey
 	dir     *directory.Copy
-	cluster *pbft.Config // for the cluster's identity and parameters
+	cluster *message.Config // for the cluster's identity and parameters
 	out     messenger
 
 	clock   clock
@@ -26,6 +26,6 @@ type env struct {
 
 // stillArriving reports whether a message that is missing since some tick may be on its way
 // from another node. If so, the control plane looks again soon.
-func (e *env) stillArriving(since pbft.Ticks, size int) bool {
+func (e *env) stillArriving(since message.Ticks, size int) bool {
 	return e.inflow.Expects(uint64(e.clock.now), uint64(since), size) && !e.clock.reached(e.clock.now+second/10)
 }

@@ -5,12 +5,12 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // This file is how the members of group 0 agree on a proof that a node has lied.
@@ -43,7 +43,7 @@ type examiner struct {
 
 	queue     []*verifiedProof                  // oldest first; at most maxQueuedProofs
 	sponsored map[auth.PublicKey]*verifiedProof // by the member that sponsors it
-	paused    map[int]pbft.Ticks                // by node ID: until when its proofs are ignored
+	paused    map[int]message.Ticks             // by node ID: until when its proofs are ignored
 }
 
 type verifiedProof struct {
@@ -63,7 +63,7 @@ func (x *examiner) onAccuse(from auth.PublicKey, m *control.Accuse, keeper *Repl
 	}
 	v, valid := x.verify(m)
 	if !valid {
-		x.paused[sender.Node] = x.clock.now + second + pbft.Ticks(len(m.Proof))*second/failedBytesPerSecond
+		x.paused[sender.Node] = x.clock.now + second + message.Ticks(len(m.Proof))*second/failedBytesPerSecond
 	}
 	if v == nil {
 		return valid
@@ -115,7 +115,7 @@ func (x *examiner) prune(keeper *Replica) {
 	maps.DeleteFunc(x.sponsored, func(sponsor auth.PublicKey, v *verifiedProof) bool {
 		return useless(v) || !slices.Contains(keeper.Config.Members, sponsor)
 	})
-	maps.DeleteFunc(x.paused, func(_ int, until pbft.Ticks) bool { return until <= x.clock.now })
+	maps.DeleteFunc(x.paused, func(_ int, until message.Ticks) bool { return until <= x.clock.now })
 }
 
 // proofs sponsors the first of the queue, and returns the statements on all that are sponsored. Once a long one

@@ -4,14 +4,14 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -34,12 +34,12 @@ type follower struct {
 	poll   backoff
 	polled int // how often, to ask each node in turn
 
-	suspectsUntil pbft.Ticks // until then it may have missed an upgrade; see noteRequest
+	suspectsUntil message.Ticks // until then it may have missed an upgrade; see noteRequest
 
 	executed []executed // in group 0, oldest first
 
 	told   uint64 // version
-	tellAt pbft.Ticks
+	tellAt message.Ticks
 }
 
 type hint struct {
@@ -55,7 +55,7 @@ type executed struct {
 
 // step fetches a newer directory and announces the present one. Without a hint, it polls other
 // nodes with pauses of up to longest, or not at all if that is 0.
-func (f *follower) step(longest pbft.Ticks) {
+func (f *follower) step(longest message.Ticks) {
 	f.ahead = slices.DeleteFunc(f.ahead, func(h hint) bool { return h.version <= f.dir.Version })
 	switch free := f.freeDownload(); {
 	case free == nil, f.startDownload(free):
@@ -67,7 +67,7 @@ func (f *follower) step(longest pbft.Ticks) {
 		}
 	}
 	if self := f.dir.NodeOf(f.key); self != nil && f.told < f.dir.Version && f.clock.reached(f.tellAt) {
-		f.told, f.tellAt = f.dir.Version, f.clock.now+min(second, 2+pbft.Ticks(len(f.dir.Nodes)/10))
+		f.told, f.tellAt = f.dir.Version, f.clock.now+min(second, 2+message.Ticks(len(f.dir.Nodes)/10))
 		for _, id := range f.dir.Audience(self.ID) {
 			f.out.send(f.dir.Nodes[id].Node, control.Packet{Body: &control.Hello{Version: f.dir.Version}})
 		}

@@ -3,12 +3,12 @@ package multihost
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // This file decides which notices from other groups a member believes. A notice is a message of two-phase
@@ -48,10 +48,10 @@ const (
 // incoming collects the notices of other groups' members until this member has stated them.
 type incoming struct {
 	young, old map[twophase.Link]*evidence
-	agedAt     pbft.Ticks
+	agedAt     message.Ticks
 	early      map[auth.PublicKey]int // by sender, in young
 	allEarly   int
-	askUntil   pbft.Ticks // until then a vote may have been dropped for lack of room
+	askUntil   message.Ticks // until then a vote may have been dropped for lack of room
 }
 
 // evidence is what senders have said on one link.
@@ -93,7 +93,7 @@ func (in *incoming) find(l twophase.Link) *evidence {
 }
 
 // age forgets what has waited for too long, and reports whether it has. Senders repeat what still matters.
-func (in *incoming) age(now pbft.Ticks) (aged bool) {
+func (in *incoming) age(now message.Ticks) (aged bool) {
 	if aged = in.young == nil || now >= in.agedAt+generationLength; aged {
 		in.young, in.old, in.agedAt = map[twophase.Link]*evidence{}, in.young, now
 		in.early, in.allEarly = map[auth.PublicKey]int{}, 0
@@ -102,7 +102,7 @@ func (in *incoming) age(now pbft.Ticks) (aged bool) {
 }
 
 // admits reports whether to keep a notice on a new link.
-func (in *incoming) admits(sender auth.PublicKey, standing twophase.Standing, now pbft.Ticks) bool {
+func (in *incoming) admits(sender auth.PublicKey, standing twophase.Standing, now message.Ticks) bool {
 	if standing != twophase.Early {
 		return standing == twophase.Wanted
 	}

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // joiner follows a group's closings until they give this node a seat. Before a planned
@@ -24,9 +24,9 @@ type joiner struct {
 	learner   *host.Learner // in learning; nil if there is none
 	learning  *directory.Epoch
 	resources Resources
-	stable    *pbft.Stable // the newest of that epoch
-	record    []byte       // of that checkpoint
-	copied    int64        // the most that the learner has had
+	stable    *message.Stable // the newest of that epoch
+	record    []byte          // of that checkpoint
+	copied    int64           // the most that the learner has had
 	speaker   speaker
 }
 

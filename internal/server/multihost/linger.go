@@ -4,13 +4,14 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // This file delays some requests briefly, so that they share one slot of consensus.
@@ -45,7 +46,7 @@ type linger struct {
 	held      []relayed // in order; at most one of each member
 	effective bool      // a notice in them has f+1 statements, or one is empty and advances agreed time
 	until     timer
-	requests  [2]pbft.Ticks // when the last but one and the last request of a client came
+	requests  [2]message.Ticks // when the last but one and the last request of a client came
 	stated    recentStatements
 }
 
@@ -115,7 +116,7 @@ func (ex *noticeExchange) lingers(from auth.PublicKey, f *wire.Frame) bool {
 
 // notifyIn returns the Notify with which a request begins, or nil.
 func (ex *noticeExchange) notifyIn(f *wire.Frame) (notify *control.Notify) {
-	m, err := pbft.Decode(ex.cluster, f)
+	m, err := message.Decode(ex.cluster, f)
 	if err != nil {
 		return nil
 	}
@@ -134,7 +135,7 @@ func (ex *noticeExchange) notifyIn(f *wire.Frame) (notify *control.Notify) {
 // receiveRequest passes a client's request to the replica, after the held requests, so that they can share its
 // slot.
 func (ex *noticeExchange) receiveRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
-	ex.linger.requests = [2]pbft.Ticks{ex.linger.requests[1], ex.clock.now}
+	ex.linger.requests = [2]message.Ticks{ex.linger.requests[1], ex.clock.now}
 	ex.endLinger()
 	return ex.Host.Receive(ex.source(from), f)
 }

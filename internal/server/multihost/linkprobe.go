@@ -3,9 +3,9 @@ package multihost
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -20,14 +20,14 @@ const (
 // come back. The probe is a Hello, which released nodes answer too. It is sent only on demand [I10].
 type linkProbes struct {
 	epoch    uint64
-	answered []pbft.Ticks // by seat: one more than the time of the newest probe that came back; 0: none has
-	absences []absence    // for linkWait; at most one for each pair of members, by arrival
+	answered []message.Ticks // by seat: one more than the time of the newest probe that came back; 0: none has
+	absences []absence       // for linkWait; at most one for each pair of members, by arrival
 }
 
 // links returns the probes of the replica's present epoch.
 func (r *Replica) links() *linkProbes {
 	if r.probes.answered == nil || r.probes.epoch != r.Config.Epoch {
-		r.probes = linkProbes{epoch: r.Config.Epoch, answered: make([]pbft.Ticks, len(r.Config.Members))}
+		r.probes = linkProbes{epoch: r.Config.Epoch, answered: make([]message.Ticks, len(r.Config.Members))}
 	}
 	return &r.probes
 }
@@ -35,7 +35,7 @@ func (r *Replica) links() *linkProbes {
 // recentProbes limits the probes of all replicas together. With a limit for each replica, a client that
 // asked about many groups could use up the control messages that a peer accepts from this node.
 type recentProbes struct {
-	until  pbft.Ticks
+	until  message.Ticks
 	probed map[auth.PublicKey]bool // at most the members of the node's groups
 }
 
@@ -54,7 +54,7 @@ func (n *Node) probeLinks(r *Replica) {
 }
 
 // unreached returns the other members that have answered no probe that was sent since some time.
-func (e *env) unreached(r *Replica, since pbft.Ticks) (members []auth.PublicKey) {
+func (e *env) unreached(r *Replica, since message.Ticks) (members []auth.PublicKey) {
 	for seat, key := range r.Config.Members {
 		if key != e.key && r.links().answered[seat] <= since {
 			members = append(members, key)
@@ -65,7 +65,7 @@ func (e *env) unreached(r *Replica, since pbft.Ticks) (members []auth.PublicKey)
 
 // onLinkAnswer takes a Hello that may answer a probe. All groups share the link.
 func (n *Node) onLinkAnswer(from auth.PublicKey, nonce uint64, m *control.Hello) {
-	sent := pbft.Ticks(nonce ^ linkProbeNonce)
+	sent := message.Ticks(nonce ^ linkProbeNonce)
 	if m.Probe || sent > n.clock.now {
 		return
 	}
@@ -83,5 +83,5 @@ func (n *Node) reportUnreached(r *Replica, m *control.GetUnreached) control.Mess
 		return &control.Refusal{Reason: control.NotServed}
 	}
 	n.probeLinks(r)
-	return &control.Unreached{Members: n.unreached(r, n.clock.now-min(n.clock.now, pbft.Ticks(m.WithinMillis/tickMillis)))}
+	return &control.Unreached{Members: n.unreached(r, n.clock.now-min(n.clock.now, message.Ticks(m.WithinMillis/tickMillis)))}
 }

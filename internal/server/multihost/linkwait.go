@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // absentAfter is for how long a member must keep reporting that it misses another. Its first report
@@ -33,14 +33,14 @@ const maxLinkWait = 60 * second
 // about 3 s.
 type linkWait struct {
 	active bool
-	until  pbft.Ticks // 0 before the first round of the wait
+	until  message.Ticks // 0 before the first round of the wait
 	poll   backoff
 }
 
 // absence is a run of reports in which one member misses another.
 type absence struct {
 	witness, member auth.PublicKey
-	first, last     pbft.Ticks
+	first, last     message.Ticks
 }
 
 // AwaitLinks has the node test its links until AwaitedLinks is empty.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 )
 
 // Node 7 answers every member but this one, so no witness misses it.

@@ -1,7 +1,7 @@
 package multihost
 
 import (
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -23,13 +23,13 @@ const (
 // that waits for the CPU must not expect it to be quick.
 type load struct {
 	steps, waits peak
-	waitSum      pbft.Ticks // a moving average, times waitSamples
-	waitedAt     pbft.Ticks // of its last sample
-	resumedAt    pbft.Ticks // when the process last ran again after a pause
+	waitSum      message.Ticks // a moving average, times waitSamples
+	waitedAt     message.Ticks // of its last sample
+	resumedAt    message.Ticks // when the process last ran again after a pause
 }
 
 // observe reports whether a step of this length has raised the bound.
-func (l *load) observe(now, took pbft.Ticks) (raised bool) {
+func (l *load) observe(now, took message.Ticks) (raised bool) {
 	if l.resumedAt != 0 && took >= minPause && now < l.resumedAt+took {
 		return false // it took so long because of the pause
 	}
@@ -40,7 +40,7 @@ func (l *load) observe(now, took pbft.Ticks) (raised bool) {
 //
 // A single pause, as of a virtual machine that migrates, says nothing about the time after it. So
 // the first long wait asks for no more than the default timeout, and each further one can double that.
-func (l *load) waited(now, wait pbft.Ticks) (raised bool) {
+func (l *load) waited(now, wait message.Ticks) (raised bool) {
 	if now > l.waitedAt+loadMemory { // an idle node takes no samples
 		l.waitSum = 0
 	}
@@ -53,10 +53,10 @@ func (l *load) waited(now, wait pbft.Ticks) (raised bool) {
 }
 
 // bound returns the bound, which expires unless long steps or waits keep coming.
-func (l *load) bound(c *clock) pbft.Ticks { return max(l.steps.value(c), l.waits.value(c)) }
+func (l *load) bound(c *clock) message.Ticks { return max(l.steps.value(c), l.waits.value(c)) }
 
 // cpuDelay returns the part of the bound that is due to waits for the CPU.
-func (l *load) cpuDelay(c *clock) pbft.Ticks { return l.waits.value(c) }
+func (l *load) cpuDelay(c *clock) message.Ticks { return l.waits.value(c) }
 
 // peak is the longest timeout that was asked for within loadMemory.
 type peak struct {
@@ -66,9 +66,9 @@ type peak struct {
 	next grant
 }
 
-type grant struct{ timeout, until pbft.Ticks }
+type grant struct{ timeout, until message.Ticks }
 
-func (p *peak) raise(now, timeout pbft.Ticks) (raised bool) {
+func (p *peak) raise(now, timeout message.Ticks) (raised bool) {
 	switch fresh := (grant{timeout, now + loadMemory}); {
 	case timeout <= maxLoadTimeout/4:
 	case timeout >= p.current.timeout:
@@ -79,7 +79,7 @@ func (p *peak) raise(now, timeout pbft.Ticks) (raised bool) {
 	return raised
 }
 
-func (p *peak) value(c *clock) pbft.Ticks {
+func (p *peak) value(c *clock) message.Ticks {
 	for p.current.timeout != 0 && c.reached(p.current.until) {
 		*p = peak{current: p.next}
 	}
@@ -87,14 +87,14 @@ func (p *peak) value(c *clock) pbft.Ticks {
 }
 
 // Took reports how long a round or a sync of this node has taken.
-func (n *Node) Took(ticks pbft.Ticks) {
+func (n *Node) Took(ticks message.Ticks) {
 	if n.load.observe(n.clock.now, ticks) {
 		n.clock.soon()
 	}
 }
 
 // Waited reports by how much a timer of one tick was late although the node was free to run.
-func (n *Node) Waited(ticks pbft.Ticks) {
+func (n *Node) Waited(ticks message.Ticks) {
 	if n.load.waited(n.clock.now, ticks) {
 		n.clock.soon()
 	}
@@ -102,7 +102,7 @@ func (n *Node) Waited(ticks pbft.Ticks) {
 
 // CPUDelay returns how long a write may take only because this node waits for the CPU. It is
 // 0 on a machine that keeps up.
-func (n *Node) CPUDelay() pbft.Ticks { return n.load.cpuDelay(&n.clock) }
+func (n *Node) CPUDelay() message.Ticks { return n.load.cpuDelay(&n.clock) }
 
 // SetBusy says, in each round, whether CPU time limits the node, and whether many connections send it requests. Its primaries then fill their slots.
 // Each waits only for its own group, so a stalled or distant group delays no other.

@@ -3,12 +3,12 @@ package multihost
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 func TestViewTimeoutFollowsOwnLoad(t *testing.T) {
 	var l load
-	for _, step := range []struct{ now, took, want pbft.Ticks }{
+	for _, step := range []struct{ now, took, want message.Ticks }{
 		{0, 1, 0},
 		{10, 10, 80},
 		{20, 5, 80},
@@ -24,14 +24,14 @@ func TestViewTimeoutFollowsOwnLoad(t *testing.T) {
 }
 
 func TestViewTimeoutFollowsWaitsForTheCPU(t *testing.T) {
-	steady := func(wait pbft.Ticks) *load {
+	steady := func(wait message.Ticks) *load {
 		l := &load{}
 		for range 10 * waitSamples {
 			l.waited(0, wait)
 		}
 		return l
 	}
-	for wait, want := range map[pbft.Ticks]pbft.Ticks{0: 0, 2: second, 10: 5 * second, second: maxWaitTimeout} {
+	for wait, want := range map[message.Ticks]message.Ticks{0: 0, 2: second, 10: 5 * second, second: maxWaitTimeout} {
 		if got := steady(wait).bound(&clock{}); got > want || got < want/2 {
 			t.Errorf("waits of %d ticks give a bound of %d, want %d", wait, got, want)
 		}

@@ -3,13 +3,14 @@ package multihost
 import (
 	"encoding/binary"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // messenger sends a node's control messages, and the requests that it makes as a client of a group.
@@ -17,7 +18,7 @@ type messenger struct {
 	driver  Driver
 	signer  auth.Signer
 	key     auth.PublicKey
-	cluster *pbft.Config
+	cluster *message.Config
 	boot    uint64
 	clock   *clock
 	limiter limiter
@@ -70,7 +71,7 @@ func (m *messenger) submit(s *speaker, to *directory.Epoch, statements ...contro
 
 // request sends an operation and awaits no reply. Sessions are short, so that one that
 // has expired is soon replaced, and they end when the clock jumps.
-func (m *messenger) request(s *speaker, to *directory.Epoch, op control.Op) *pbft.Request {
+func (m *messenger) request(s *speaker, to *directory.Epoch, op control.Op) *message.Request {
 	jumped := max(m.clock.wall-s.session.Opened(), s.session.Opened()-m.clock.wall) > 2*int64(sessionLifetime)*tickMillis
 	if s.number == 0 || m.clock.now >= s.openedAt+sessionLifetime || jumped {
 		s.number, s.openedAt = 0, m.clock.now
@@ -78,8 +79,8 @@ func (m *messenger) request(s *speaker, to *directory.Epoch, op control.Op) *pbf
 		binary.BigEndian.PutUint64(s.session[8:], m.boot<<40^uint64(op.Tag())<<32^to.Config.Epoch)
 	}
 	s.number++
-	q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: s.session, Number: s.number, Acked: s.number - min(s.number, sessionWindow)}
-	request := pbft.NewRequest(to.Config, m.signer, q, [][]byte{control.EncodeOp(to.Config.Group, op)})
+	q := message.Request{Keyspace: pbft.ClusterKeyspace, Session: s.session, Number: s.number, Acked: s.number - min(s.number, sessionWindow)}
+	request := message.NewRequest(to.Config, m.signer, q, [][]byte{control.EncodeOp(to.Config.Group, op)})
 	m.multicast(to.Members, to.Config.Group, &control.Relay{Request: request.Frame().Raw()})
 	return request
 }
@@ -93,11 +94,11 @@ const (
 
 // limiter is the rate limit on control messages.
 type limiter struct {
-	since pbft.Ticks
+	since message.Ticks
 	spent map[auth.PublicKey]int // by the keys that were heard since then
 }
 
-func (l *limiter) charge(now pbft.Ticks, key auth.PublicKey, f *wire.Frame) (allowed bool) {
+func (l *limiter) charge(now message.Ticks, key auth.PublicKey, f *wire.Frame) (allowed bool) {
 	if l.spent == nil || now >= l.since+second {
 		l.since, l.spent = now, map[auth.PublicKey]int{}
 	}

@@ -4,11 +4,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -32,8 +32,8 @@ type meter struct {
 	total   int64
 	loads   map[uint64]int64 // by position, at most maxMetered
 
-	since       pbft.Ticks // plus 1: when the current sample began; 0: the replica is idle
-	quiet, busy int        // samples in a row
+	since       message.Ticks // plus 1: when the current sample began; 0: the replica is idle
+	quiet, busy int           // samples in a row
 }
 
 // wake begins a sample unless one is being taken.
@@ -72,7 +72,7 @@ func (m *meter) step(c *clock, r *Replica, s *group.State, measured bool) {
 }
 
 // add takes the operations of one sample into the average.
-func (m *meter) add(total int64, byPosition map[uint64]int64, took pbft.Ticks, floor int64) {
+func (m *meter) add(total int64, byPosition map[uint64]int64, took message.Ticks, floor int64) {
 	rate := func(operations int64) int64 {
 		return min(operations*directory.OpsPerSecond*int64(second)/int64(took), directory.MaxFigure)
 	}
@@ -124,7 +124,7 @@ type census struct {
 	large  bool   // that count has found a shard that should split for its size
 	quotas directory.QuotaUse
 
-	next    pbft.Ticks
+	next    message.Ticks
 	slot    uint64 // plus 1: at which the last count began
 	running *count
 }
@@ -155,7 +155,7 @@ func (x *census) step(c *clock, s *group.State, e *group.Env) {
 	})
 	if x.next = c.now + countStep; done {
 		x.bytes, x.report, x.large, x.quotas, x.running = k.bytes, k.report, k.large, k.quotas, nil
-		x.next = c.now + second + pbft.Ticks(k.keyspaces)*second/countedPerSecond
+		x.next = c.now + second + message.Ticks(k.keyspaces)*second/countedPerSecond
 	}
 	c.reached(x.next) // later slots need not wake the control plane
 }

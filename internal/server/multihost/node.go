@@ -5,14 +5,14 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/attribution"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Node is the pure part of a node. It is not safe for concurrent use.
@@ -72,7 +72,7 @@ func newNode(o Options, rec Recovery) *Node {
 	n.prober = prober{env: &n.env}
 	n.registrar = registrar{env: &n.env}
 	n.accuser = accuser{env: &n.env}
-	n.examiner = examiner{env: &n.env, sponsored: map[auth.PublicKey]*verifiedProof{}, paused: map[int]pbft.Ticks{}}
+	n.examiner = examiner{env: &n.env, sponsored: map[auth.PublicKey]*verifiedProof{}, paused: map[int]message.Ticks{}}
 	return n
 }
 
@@ -149,7 +149,7 @@ func (n *Node) Replica(group uint64) *Replica {
 }
 
 // Begin opens a round. wall is the host's clock at the tick now, and full says that the disk is.
-func (n *Node) Begin(now pbft.Ticks, wall int64, full bool) {
+func (n *Node) Begin(now message.Ticks, wall int64, full bool) {
 	if full != n.full {
 		n.clock.soon()
 	}
@@ -164,7 +164,7 @@ func (n *Node) Begin(now pbft.Ticks, wall int64, full bool) {
 
 // AdvanceWall gives the time after a round's last frame, which the batches of End then carry. The time of
 // Begin could date a request before it was sent, and its lease would expire early.
-func (n *Node) AdvanceWall(now pbft.Ticks, wall int64) {
+func (n *Node) AdvanceWall(now message.Ticks, wall int64) {
 	if wall == n.timekeeper.host {
 		return
 	}
@@ -249,7 +249,7 @@ func (n *Node) runControl() {
 }
 
 // pollInterval says how often to ask for a newer directory in case a hint was lost; 0 if none is expected.
-func (n *Node) pollInterval() pbft.Ticks {
+func (n *Node) pollInterval() message.Ticks {
 	self := n.dir.NodeOf(n.key)
 	expected := self == nil || len(n.joiners) > 0 || self.State == directory.Leaving // nobody tells a removed node
 	expected = expected || n.clock.now < n.follower.suspectsUntil
@@ -274,7 +274,7 @@ func (n *Node) hasDirectory() bool {
 }
 
 // Wake returns after how many ticks the next round is needed, if it is; 0 means at once.
-func (n *Node) Wake() (after pbft.Ticks, needed bool) {
+func (n *Node) Wake() (after message.Ticks, needed bool) {
 	if n.controlDue() {
 		return 0, true
 	}
@@ -286,7 +286,7 @@ func (n *Node) Wake() (after pbft.Ticks, needed bool) {
 			after = min(after, at-min(at, n.clock.now))
 		}
 		if at, ok := r.time.Due(); ok && n.pollsClocks(r) {
-			after = min(after, pbft.Ticks(max(1, at/tickMillis-int64(n.clock.now))))
+			after = min(after, message.Ticks(max(1, at/tickMillis-int64(n.clock.now))))
 		}
 		if r.Host.Wakes() {
 			if after = min(after, r.Host.BeginDue()); after <= 1 {
@@ -294,7 +294,7 @@ func (n *Node) Wake() (after pbft.Ticks, needed bool) {
 			}
 		}
 		if due := r.Host.Due(); due != 0 {
-			after = min(after, pbft.Ticks(r.time.Until(due)/tickMillis+1))
+			after = min(after, message.Ticks(r.time.Until(due)/tickMillis+1))
 		}
 	}
 	return after, after != never
@@ -368,25 +368,25 @@ func (n *Node) Err() error {
 
 // Halted returns why the whole node must stop, or ReasonNone. ReasonReplaced means
 // that its key is retired and that no group needs the key any more, or that it was declared destroyed.
-func (n *Node) Halted() pbft.Reason {
+func (n *Node) Halted() message.Reason {
 	retired := n.dir.Key(n.key).Retired
 	if retired && n.dir.NodeOf(n.key).Destroyed() {
-		return pbft.ReasonReplaced
+		return message.ReasonReplaced
 	}
 	replaced := retired && !n.takingSeat() && !n.owesExport() || !n.hasDirectory()
 	for r := range n.Replicas {
 		switch why := r.Host.Halted(); why {
-		case pbft.ReasonReplaced:
-		case pbft.ReasonNone:
+		case message.ReasonReplaced:
+		case message.ReasonNone:
 			replaced = replaced && n.dismissed(r)
 		default:
 			return why
 		}
 	}
 	if replaced {
-		return pbft.ReasonReplaced
+		return message.ReasonReplaced
 	}
-	return pbft.ReasonNone
+	return message.ReasonNone
 }
 
 // Close closes the Resources of all groups.

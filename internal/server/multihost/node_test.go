@@ -4,20 +4,20 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestNodeSleepsUntilTheFirstDeadline(t *testing.T) {
 	r := runningRig(t, 4, 4)
-	h, q := r.Replica(1).Host, pbft.Request{Keyspace: []byte("k")}
+	h, q := r.Replica(1).Host, message.Request{Keyspace: []byte("k")}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(r.clock.wall))
 	write := func(op kv.Op) {
 		q.Number++
-		r.deliver(clientID, pbft.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{op.Encode()}).Frame())
+		r.deliver(clientID, message.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{op.Encode()}).Frame())
 		r.settle()
 	}
-	expectSleep := func(until string, alarm, want pbft.Ticks) {
+	expectSleep := func(until string, alarm, want message.Ticks) {
 		t.Helper()
 		r.clock.alarm = r.now + alarm
 		after, needed := r.Wake()
@@ -30,7 +30,7 @@ func TestNodeSleepsUntilTheFirstDeadline(t *testing.T) {
 
 	write(kv.Grant{ID: 7, TTL: 2})
 	write(kv.Put{Key: []byte("leased"), Lease: 7})
-	lease := pbft.Ticks(h.Due()-r.clock.wall)/tickMillis + 1
+	lease := message.Ticks(h.Due()-r.clock.wall)/tickMillis + 1
 	r.expect(lease < h.BeginDue(), "the lease is due in %d ticks, which is not before the idle checkpoint", lease)
 	expectSleep("the lease", 10*second, lease)
 }
@@ -41,11 +41,11 @@ func TestBusyNodeFillsItsSlots(t *testing.T) {
 		g.SetBusy(busy, false)
 		before := g.Replica(1).Host.Plane().Env().Seq
 		for i := range 40 {
-			q := pbft.Request{Keyspace: []byte(here), Number: 1}
+			q := message.Request{Keyspace: []byte(here), Number: 1}
 			binary.BigEndian.PutUint64(q.Session[:], uint64(g.clock.wall))
 			q.Session[8] = byte(i)
-			g.broadcast(clientID, pbft.NewRequest(g.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{kv.Put{Key: []byte("k")}.Encode()}).Frame())
-			g.run(pbft.Ticks(i % 2))
+			g.broadcast(clientID, message.NewRequest(g.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{kv.Put{Key: []byte("k")}.Encode()}).Frame())
+			g.run(message.Ticks(i % 2))
 		}
 		g.run(second / 4)
 		return g.Replica(1).Host.Plane().Env().Seq - before

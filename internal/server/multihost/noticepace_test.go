@@ -4,13 +4,13 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestIntervalFollowsTheLatencyWithinBounds(t *testing.T) {
 	var p noticePace
-	for _, x := range [][2]pbft.Ticks{{0, minInterval}, {5, 20}, {100 * second, maxInterval}, {1, minInterval}} {
+	for _, x := range [][2]message.Ticks{{0, minInterval}, {5, 20}, {100 * second, maxInterval}, {1, minInterval}} {
 		for range 20 {
 			p.observe(x[0])
 		}
@@ -25,7 +25,7 @@ func TestBatchesArePacedUnlessThereIsContention(t *testing.T) {
 		rate batchRate
 		c    contention
 	)
-	batchTicks := func(from, to pbft.Ticks) (all []pbft.Ticks) {
+	batchTicks := func(from, to message.Ticks) (all []message.Ticks) {
 		for now := from; now < to; now++ {
 			if c.allowed(rate, now) <= now {
 				rate.spend(now, 10)
@@ -34,7 +34,7 @@ func TestBatchesArePacedUnlessThereIsContention(t *testing.T) {
 		}
 		return all
 	}
-	want := []pbft.Ticks{0, 1, 2, 10, 20, 30}
+	want := []message.Ticks{0, 1, 2, 10, 20, 30}
 	if got := batchTicks(100, 140); !slices.Equal(got, want) {
 		t.Errorf("batches go at %v, want %v", got, want)
 	}
@@ -43,7 +43,7 @@ func TestBatchesArePacedUnlessThereIsContention(t *testing.T) {
 		t.Errorf("under contention, batches go at %v", got)
 	}
 	c.observe(twophase.Counts{Waits: 2, ScanWaits: 1}, 140+hurryFor)
-	if got := batchTicks(140+hurryFor, 170+hurryFor); !slices.Equal(got, []pbft.Ticks{9, 19, 29}) {
+	if got := batchTicks(140+hurryFor, 170+hurryFor); !slices.Equal(got, []message.Ticks{9, 19, 29}) {
 		t.Errorf("after contention, batches go at %v", got)
 	}
 }

@@ -6,8 +6,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // noticeExchange carries the votes and decisions of transactions across keyspaces between one replica
@@ -50,14 +50,14 @@ func (ex *noticeExchange) rescan() { ex.outgoing.repeater.wake(ex.clock.now) }
 func (ex *noticeExchange) active() bool { return !ex.stopped && !ex.Host.Plane().Retired() }
 
 // due returns the tick at which a replica next needs send or submit, or never.
-func (ex *noticeExchange) due() pbft.Ticks {
+func (ex *noticeExchange) due() message.Ticks {
 	if !ex.active() {
 		return never
 	}
 	return min(ex.sendingDue(), ex.statingDue(), ex.linger.until.at())
 }
 
-func (ex *noticeExchange) sendingDue() pbft.Ticks {
+func (ex *noticeExchange) sendingDue() message.Ticks {
 	if ex.Host.Plane().HasNotices() {
 		return 0
 	}
@@ -65,7 +65,7 @@ func (ex *noticeExchange) sendingDue() pbft.Ticks {
 	return min(ex.decisiveDue(), o.finishBy.at(), o.repeater.next.at())
 }
 
-func (ex *noticeExchange) decisiveDue() pbft.Ticks {
+func (ex *noticeExchange) decisiveDue() message.Ticks {
 	if len(ex.outgoing.decisive) == 0 {
 		return never
 	} else if ex.outgoing.count >= fullBatch {

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 var (
@@ -54,9 +54,9 @@ func noticeMember(t *testing.T, id int, f *directory.Founding, coordinator, part
 
 // clientRequest returns the first request of a new session in the keyspace here.
 func (r *noticeRig) clientRequest(op kv.Op) *wire.Frame {
-	q := pbft.Request{Keyspace: []byte(here), Number: 1}
+	q := message.Request{Keyspace: []byte(here), Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(r.clock.wall))
-	return pbft.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{op.Encode()}).Frame()
+	return message.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{op.Encode()}).Frame()
 }
 
 func (r *noticeRig) prepare() {

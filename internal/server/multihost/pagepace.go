@@ -6,22 +6,22 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // pageRest makes a move yield to the clients of the node that submits its pages. After each
 // long page the node rests for as long as that took, which leaves them half of its link at
 // any bandwidth.
 type pageRest struct {
-	number uint64     // of the last long page that was submitted, until it is applied; else 0
-	sentAt pbft.Ticks // of that page
-	until  pbft.Ticks
+	number uint64        // of the last long page that was submitted, until it is applied; else 0
+	sentAt message.Ticks // of that page
+	until  message.Ticks
 }
 
 // advance notes the next page that the group needs. The rest ends well before another member steps in.
-func (p *pageRest) advance(now pbft.Ticks, next uint64, size int) {
+func (p *pageRest) advance(now message.Ticks, next uint64, size int) {
 	if p.number != 0 && next > p.number {
-		p.number, p.until = 0, now+min(now-p.sentAt, pbft.Ticks(flow.Transit(size)/2))
+		p.number, p.until = 0, now+min(now-p.sentAt, message.Ticks(flow.Transit(size)/2))
 	}
 }
 
@@ -34,7 +34,7 @@ func (p *pageScheduler) maySubmit(s *group.State, ahead, size int) bool {
 	if p.copies.Yielding() && size > flow.MinWindow && (ahead > 0 || !p.clock.reached(p.cache.rest.until)) {
 		return false
 	}
-	return p.clock.reached(p.clock.now + pbft.Ticks(p.copies.Wait(flow.Copy{Group: p.Group, Kind: flow.SubmittedPages}, 0)))
+	return p.clock.reached(p.clock.now + message.Ticks(p.copies.Wait(flow.Copy{Group: p.Group, Kind: flow.SubmittedPages}, 0)))
 }
 
 // submitted accounts for a page that goes to all other members.
@@ -46,8 +46,8 @@ func (p *pageScheduler) submitted(number uint64, size int) {
 }
 
 // pageTime returns how long the copy rate makes a member wait between two pages.
-func (p *pageScheduler) pageTime(size int) pbft.Ticks {
-	return pbft.Ticks(p.dir.Policy.CopyTime(int64(size*(len(p.Config.Members)-1))) / tickMillis)
+func (p *pageScheduler) pageTime(size int) message.Ticks {
+	return message.Ticks(p.dir.Policy.CopyTime(int64(size*(len(p.Config.Members)-1))) / tickMillis)
 }
 
 // pagesOffered returns how many pages a member of the source announces. It is asked only for

@@ -8,7 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // pacedMember is a member of a group of four that takes part in a move with pages of 1 MiB.
@@ -40,7 +40,7 @@ func slowSource(t *testing.T) *pacedMember {
 // acknowledge raises the number of the next page.
 func (m *pacedMember) acknowledge() { m.state.Status.Move++ }
 
-func (m *pacedMember) expectOffer(what string, now pbft.Ticks, want int) {
+func (m *pacedMember) expectOffer(what string, now message.Ticks, want int) {
 	m.t.Helper()
 	m.clock.now = now
 	if got := m.pagesOffered(&m.state); got != want {
@@ -68,7 +68,7 @@ func TestSlowSourceRestsBetweenPagesForItsClients(t *testing.T) {
 // for the CPU have averaged about 30 ms.
 func TestOnlySlowSourceRests(t *testing.T) {
 	for name, x := range map[string]struct {
-		step, wait pbft.Ticks
+		step, wait message.Ticks
 		want       int
 	}{
 		"a step of 120 ms": {step: 12, want: 2},
@@ -115,7 +115,7 @@ func TestTargetRestsBetweenPagesUntilTheSeal(t *testing.T) {
 	const long = directory.MaxPageBytes
 	m := newPacedMember(t, directory.Receiving)
 	m.state.Orders.Move.Source = 2
-	expect := func(what string, now pbft.Ticks, ahead, size int, want bool) {
+	expect := func(what string, now message.Ticks, ahead, size int, want bool) {
 		t.Helper()
 		m.clock.now = now
 		m.cache.rest.advance(now, m.state.NextPage(), long)

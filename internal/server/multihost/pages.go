@@ -7,13 +7,13 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // pagesAhead is how many pages a member of a move's target fetches and submits at a time.
@@ -49,7 +49,7 @@ type pageCache struct {
 	timer  flow.Timer                  // of the fetches
 	paces  flow.Paces                  // by seat of the source
 	// fastest is the time of the quickest fetch of a long page, in ticks for each MiB; 0: none yet.
-	fastest pbft.Ticks
+	fastest message.Ticks
 	// alone says that this member has stepped in for the last page, and that no other member has
 	// submitted anything long since. Under protocol 2 it then does not wait for them to transfer the next.
 	alone bool
@@ -60,12 +60,12 @@ type pageCache struct {
 type wantedPage struct {
 	number       uint64 // of the last page with this digest
 	bytes        []byte
-	asked, retry pbft.Ticks
+	asked, retry message.Ticks
 	seat         int  // that was asked
 	repeated     bool // another seat was asked before, and may be the one that answers
 }
 
-func (c *pageCache) take(page []byte, now pbft.Ticks) bool {
+func (c *pageCache) take(page []byte, now message.Ticks) bool {
 	w := c.pages[sha256.Sum256(page)]
 	if w != nil && w.bytes == nil {
 		if w.bytes = page; w.retry != 0 {
@@ -73,7 +73,7 @@ func (c *pageCache) take(page []byte, now pbft.Ticks) bool {
 			if !w.repeated && w.seat < len(c.paces) {
 				c.paces[w.seat].Delivered(uint64(now), len(page), uint64(now-w.asked))
 			}
-			if took := max(1, (now-w.asked)<<20/pbft.Ticks(max(1, len(page)))); len(page) > flow.MinWindow {
+			if took := max(1, (now-w.asked)<<20/message.Ticks(max(1, len(page)))); len(page) > flow.MinWindow {
 				c.fastest = min(took, cmp.Or(c.fastest, took))
 			}
 		}
@@ -175,7 +175,7 @@ func (p *pageScheduler) page(s *group.State, st *control.Statement, preferred in
 	holders = p.cache.withoutSlow(holders, len(source.Seats.Nodes), p.clock.now)
 	if seat, ok := p.cache.choose(holders, preferred, len(source.Seats.Nodes)); ok {
 		// A page that has begun to arrive extends this.
-		w.seat, w.asked, w.retry = seat, p.clock.now, p.clock.now+pbft.Ticks(p.cache.timer.Timeout(uint64(second/4), size/4))
+		w.seat, w.asked, w.retry = seat, p.clock.now, p.clock.now+message.Ticks(p.cache.timer.Timeout(uint64(second/4), size/4))
 		p.clock.reached(w.retry)
 		p.out.send(source.Seats.Members.Nodes[seat], ask)
 	}
@@ -184,7 +184,7 @@ func (p *pageScheduler) page(s *group.State, st *control.Statement, preferred in
 
 // withoutSlow leaves out the holders that are far slower than others, unless only silent ones would remain.
 // A member fetches from one seat, so it tries the others once a page has taken about half a second.
-func (c *pageCache) withoutSlow(holders quorum.Set, seats int, now pbft.Ticks) quorum.Set {
+func (c *pageCache) withoutSlow(holders quorum.Set, seats int, now message.Ticks) quorum.Set {
 	if len(c.paces) != seats {
 		c.paces = slices.Repeat(flow.Paces{{Guess: uint64(second / 10)}}, seats)
 	}

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 func TestOnlyMembersThatAnnounceAPageHoldIt(t *testing.T) {
@@ -42,14 +42,14 @@ func TestPagesDoNotOverlapOnSlowLinks(t *testing.T) {
 	page := make([]byte, 64<<10)
 	digest := sha256.Sum256(page)
 	for name, x := range map[string]struct {
-		fetches []pbft.Ticks
+		fetches []message.Ticks
 		frame   uint64 // ticks that one has taken to arrive
 		want    bool
 	}{
-		"a fast link":               {[]pbft.Ticks{9}, 8, true},
-		"a slow link":               {[]pbft.Ticks{84, 300}, 84, false},
-		"a fast link that is long":  {[]pbft.Ticks{40}, 8, true},
-		"a fast link that is full":  {[]pbft.Ticks{9, 40}, 40, true},
+		"a fast link":               {[]message.Ticks{9}, 8, true},
+		"a slow link":               {[]message.Ticks{84, 300}, 84, false},
+		"a fast link that is long":  {[]message.Ticks{40}, 8, true},
+		"a fast link that is full":  {[]message.Ticks{9, 40}, 40, true},
 		"a source on the same node": {nil, 0, true},
 	} {
 		var c pageCache
@@ -111,9 +111,9 @@ func TestMemberWithRoomStopsAMoveThatFillsTheOthers(t *testing.T) {
 func TestHolderThatTricklesInTimeIsAvoided(t *testing.T) {
 	const slow, pages = 200, 20
 	page := make([]byte, 64<<10)
-	for others, want := range map[pbft.Ticks]int{2: 1, slow: pages - 2} {
+	for others, want := range map[message.Ticks]int{2: 1, slow: pages - 2} {
 		var c pageCache
-		now, asked := pbft.Ticks(1), 0
+		now, asked := message.Ticks(1), 0
 		for range pages {
 			seat, _ := c.choose(c.withoutSlow(0b1111, 4, now), 0, 4)
 			c.pages = map[wire.Digest]*wantedPage{sha256.Sum256(page): {seat: seat, asked: now, retry: never}}
@@ -133,13 +133,13 @@ func TestHolderThatTricklesInTimeIsAvoided(t *testing.T) {
 // secondSeat returns the scheduler of seat 1 in a group of four.
 func secondSeat() *pageScheduler {
 	p := &pageScheduler{env: &env{}, groupSeat: &groupSeat{}, speaker: &speaker{}, copies: &flow.Copies{}}
-	p.key, p.Config = auth.PublicKey{1}, &pbft.Config{Members: []auth.PublicKey{{0}, {1}, {2}, {3}}}
+	p.key, p.Config = auth.PublicKey{1}, &message.Config{Members: []auth.PublicKey{{0}, {1}, {2}, {3}}}
 	p.dir = &directory.Copy{Snapshot: &directory.Snapshot{Policy: &directory.Policy{}}}
 	return p
 }
 
 // awaitTurn returns how long the member waits before it submits the page that its group needs.
-func (p *pageScheduler) awaitTurn(page uint64, authors quorum.Set) pbft.Ticks {
+func (p *pageScheduler) awaitTurn(page uint64, authors quorum.Set) message.Ticks {
 	p.cache.turns.next, p.cache.turns.nextAt = page, p.clock.now
 	for !p.hasTurn(&control.Statement{Number: page}, authors, 64<<10) {
 		p.clock.now++
@@ -180,7 +180,7 @@ func TestUnansweredFetchBacksOffAndGoesToAnotherSeat(t *testing.T) {
 	s := *p.Host.Plane().State()
 	s.Status.Move, s.Status.Phase, s.Orders.Move = 1, directory.Receiving, directory.Move{Number: 1, Source: 2, Target: 1}
 	var seats []int
-	var waits []pbft.Ticks
+	var waits []message.Ticks
 	for range 2 {
 		p.page(&s, &control.Statement{Number: s.NextPage(), Digest: page}, 0)
 		w := p.cache.pages[page]

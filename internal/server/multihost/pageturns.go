@@ -5,19 +5,19 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // pageTurns is what a member of a move's target knows of the others' turns. Page p belongs
 // to seat p mod n, which fetches it from the same seat of the source and submits it. Every
 // link then carries at most one copy of the move in each direction.
 type pageTurns struct {
-	next   uint64     // the page that the group needs
-	nextAt pbft.Ticks // since when
-	absent quorum.Set // seats that have not stated a page in time, nor any since
+	next   uint64        // the page that the group needs
+	nextAt message.Ticks // since when
+	absent quorum.Set    // seats that have not stated a page in time, nor any since
 
 	late    uint64 // the last page that the seat before this one stated, and did not submit in time
 	skipped uint64 // for so many pages after it that seat gets no time
@@ -73,7 +73,7 @@ const slowPage = second / 4
 // On a slow link the members would get each of them seconds apart, and one that is behind would blame the primary.
 // Fetches alone are also slow on a fast link that is long, and frames alone on one that is shared.
 func (p *pageScheduler) mayOverlap(size int) bool {
-	return p.cache.fastest*pbft.Ticks(size)>>20 <= slowPage || pbft.Ticks(p.inflow.Skew(uint64(p.clock.now), size)) <= 2*slowPage
+	return p.cache.fastest*message.Ticks(size)>>20 <= slowPage || message.Ticks(p.inflow.Skew(uint64(p.clock.now), size)) <= 2*slowPage
 }
 
 func seatOf(page *control.Statement, seats int) int { return int(page.Number % uint64(seats)) }
@@ -89,15 +89,15 @@ func (p *pageScheduler) hasTurn(st *control.Statement, authors quorum.Set, size 
 	for seat := seatOf(st, seats); p.Config.Members[seat] != p.key; seat = (seat + 1) % seats {
 		before.Add(seat)
 	}
-	toState := turnLength + p.load.cpuDelay(&p.clock) + pbft.Ticks(p.inflow.Skew(uint64(p.clock.now), size))
-	at := u.agreedAt - 1 + pbft.Ticks((before&^authors&^t.absent).Len())*toState
+	toState := turnLength + p.load.cpuDelay(&p.clock) + message.Ticks(p.inflow.Skew(uint64(p.clock.now), size))
+	at := u.agreedAt - 1 + message.Ticks((before&^authors&^t.absent).Len())*toState
 	present := before & authors
 	follows := present != 0 && before.Len() == 1
 	if follows && st.Number > t.late && st.Number <= t.late+t.skipped {
 		return true
 	}
 	if present != 0 {
-		at = max(at, t.nextAt) + pbft.Ticks(present.Len())*(turnLength+p.load.cpuDelay(&p.clock)+p.pageTime(size)+pbft.Ticks(flow.Transit(size)))
+		at = max(at, t.nextAt) + message.Ticks(present.Len())*(turnLength+p.load.cpuDelay(&p.clock)+p.pageTime(size)+message.Ticks(flow.Transit(size)))
 		if st.Number != t.next || p.clock.now >= at && p.stillArriving(at, size) {
 			return false
 		}

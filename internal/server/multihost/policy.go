@@ -8,7 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // policyLinger is how long a backup lets the primary fetch a new policy before it states it.
@@ -29,10 +29,10 @@ func policyStatement(have, next *directory.Policy) control.Statement {
 // it. The first f backups state it, and the primary adds its statement to the batch with theirs.
 // All others step in only if that has not worked.
 type policyTurn struct {
-	number  uint64     // of the group's policy
-	since   pbft.Ticks // when this member learned of a newer one
-	relayed pbft.Ticks // when another node's request last came; 0: never
-	waiting bool       // this member is the primary, and waits for one
+	number  uint64        // of the group's policy
+	since   message.Ticks // when this member learned of a newer one
+	relayed message.Ticks // when another node's request last came; 0: never
+	waiting bool          // this member is the primary, and waits for one
 }
 
 // onRelay notes another node's request.

@@ -3,10 +3,10 @@ package multihost
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -21,15 +21,15 @@ type prober struct {
 	*env
 
 	nodes   []probed // by ID
-	sweepAt pbft.Ticks
+	sweepAt message.Ticks
 	resume  int   // where the last sweep ran out of budget
 	suspect []int // the nodes that were silent or recorded as down at the last sweep
 }
 
 type probed struct {
-	last       pbft.Ticks // when it was probed
-	unanswered int        // probes since it was heard, including the one under way
-	heard      bool       // ever, by this process
+	last       message.Ticks // when it was probed
+	unanswered int           // probes since it was heard, including the one under way
+	heard      bool          // ever, by this process
 }
 
 // heard notes a sign of life and reports whether it contradicts the directory.
@@ -82,8 +82,8 @@ func (p *prober) opinions() (all []control.Statement) {
 // however large the cluster is, so that opinions on it stay fresh.
 func (p *prober) sweep() {
 	nodes := p.dir.Nodes
-	fast := pbft.Ticks(p.dir.Policy.Settings.ProbeInterval / tickMillis)
-	slow, pause := max(fast, pbft.Ticks(len(nodes))*second/probesPerSecond), min(fast/sweepsPerProbe, 5*second)
+	fast := message.Ticks(p.dir.Policy.Settings.ProbeInterval / tickMillis)
+	slow, pause := max(fast, message.Ticks(len(nodes))*second/probesPerSecond), min(fast/sweepsPerProbe, 5*second)
 	budget, start := probeBudget*probesPerSecond*pause/second, p.resume
 	p.nodes, p.suspect, p.sweepAt = append(p.nodes, make([]probed, len(nodes)-len(p.nodes))...), nil, p.clock.now+pause
 	p.clock.reached(p.sweepAt)

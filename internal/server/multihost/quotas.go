@@ -8,7 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -41,7 +41,7 @@ func (n *Node) wantsQuotaReport(r *Replica, s *group.State) bool {
 			pause = min(pause, minReportPause)
 		}
 	}
-	return pause != never && n.clock.reached(r.courier.since+max(pause, pbft.Ticks(groups)*second/reportsPerSecond))
+	return pause != never && n.clock.reached(r.courier.since+max(pause, message.Ticks(groups)*second/reportsPerSecond))
 }
 
 // quotaJudge is how a member of group 0 decides which quotas are reached. It sums the recorded
@@ -50,11 +50,11 @@ type quotaJudge struct {
 	summed   quotaInputs
 	sums     []directory.QuotaSum // by quota
 	complete bool
-	nextSum  pbft.Ticks
+	nextSum  message.Ticks
 
-	below   map[string]pbft.Ticks // by the pattern of a reached quota: since when its reports are below it, plus 1
-	inForce []byte                // the policy's verdict
-	next    pbft.Ticks            // of the next verdict
+	below   map[string]message.Ticks // by the pattern of a reached quota: since when its reports are below it, plus 1
+	inForce []byte                   // the policy's verdict
+	next    message.Ticks            // of the next verdict
 }
 
 type quotaInputs struct{ policy, directory, recordings uint64 }
@@ -81,9 +81,9 @@ func (n *Node) quotaVerdict(s *group.State, e *group.Env) []control.Statement {
 // decide returns a verdict that is due and differs from the one in force, or nil. A new policy
 // restarts the recovery of a group, so no quota is released meanwhile: a client could repeat that at will.
 func (x *quotaJudge) decide(c *clock, quotas directory.Quotas, dir *directory.Snapshot) []byte {
-	verdict, below := quotas.Verdict(), map[string]pbft.Ticks{}
+	verdict, below := quotas.Verdict(), map[string]message.Ticks{}
 	if !bytes.Equal(verdict, x.inForce) {
-		x.inForce, x.next = bytes.Clone(verdict), c.now+pbft.Ticks(len(dir.Groups))*second/policiesPerSecond
+		x.inForce, x.next = bytes.Clone(verdict), c.now+message.Ticks(len(dir.Groups))*second/policiesPerSecond
 	}
 	for i, q := range quotas {
 		switch sum := x.sums[i]; {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // reportedCluster has groups that each report so many bytes under the quotas.
@@ -29,7 +29,7 @@ func TestQuotaVerdicts(t *testing.T) {
 		reached bool
 		bytes   []int64
 		edit    func(*directory.Snapshot)
-		changes pbft.Ticks
+		changes message.Ticks
 	}{
 		"below":                  {false, []int64{50, 49}, nil, never},
 		"at the limit":           {false, []int64{50, 50}, nil, second},
@@ -52,7 +52,7 @@ func TestQuotaVerdicts(t *testing.T) {
 		var x quotaJudge
 		x.sums, x.complete = s.SumQuotas(quotas)
 		changes := never
-		for now := pbft.Ticks(0); now < 200*second; now += second {
+		for now := message.Ticks(0); now < 200*second; now += second {
 			if x.decide(&clock{now: now}, quotas, s) != nil {
 				changes = min(changes, now)
 			}

@@ -1,6 +1,6 @@
 package multihost
 
-import "github.com/tagma-db/tagma/pbft"
+import "github.com/tagma-db/tagma/internal/pbft/message"
 
 // readmissionPause is the period in which a node asks at most once, however often its readiness is checked.
 const readmissionPause = 2 * second
@@ -14,7 +14,7 @@ const readmissionPause = 2 * second
 // So a check of readiness is the demand on which the replica sends its status.
 type readmission struct {
 	wanted bool
-	next   pbft.Ticks
+	next   message.Ticks
 }
 
 // SeekReadmission has each replica that is between views tell the other members so, in the next round.

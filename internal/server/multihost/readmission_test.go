@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // endJoining has the other members of a group answer the status request of the node's start.
@@ -22,7 +22,7 @@ func (r *rig) endJoining(group uint64) {
 		if key == r.key {
 			continue
 		}
-		header := wire.Header{Kind: uint8(pbft.KindStatus), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(seat)}
+		header := wire.Header{Kind: uint8(message.KindStatus), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(seat)}
 		r.round(func() { r.Receive(key, wire.Encode(header, status.B)) })
 	}
 }
@@ -30,7 +30,7 @@ func (r *rig) endJoining(group uint64) {
 // statusesOf returns the receiver of each status that the node's replica in a group has sent.
 func (r *rig) statusesOf(group uint64) (receivers []auth.PublicKey) {
 	for _, x := range r.sent {
-		if pbft.Kind(x.Kind) == pbft.KindStatus && x.Group == group {
+		if message.Kind(x.Kind) == message.KindStatus && x.Group == group {
 			receivers = append(receivers, x.to)
 		}
 	}
@@ -49,7 +49,7 @@ func TestReadmissionIsSoughtOnDemandAndRateLimited(t *testing.T) {
 		t.Fatalf("setup: the replicas report %+v and %+v", first, alone)
 	}
 	others := slices.DeleteFunc(slices.Clone(r.Replica(1).Config.Members), func(key auth.PublicKey) bool { return key == r.key })
-	expect := func(when string, after pbft.Ticks, do func(), want []auth.PublicKey) {
+	expect := func(when string, after message.Ticks, do func(), want []auth.PublicKey) {
 		t.Helper()
 		r.now += after
 		r.round(func() {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 )
 
 // listener is a Recoverer that only counts the packets that reach it.

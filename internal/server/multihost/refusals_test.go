@@ -3,10 +3,10 @@ package multihost
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Node 8 is a member of groups 1 and 2. Operators have counted on it never to vote again.
@@ -14,14 +14,14 @@ func TestNodeThatWasDeclaredDestroyedStopsAtOnce(t *testing.T) {
 	replaced := runningRig(t, 8, 4, 8, 6, 7)
 	replaced.retireOwnKey()
 	replaced.announce()
-	replaced.expect(replaced.Halted() == pbft.ReasonNone, "a replaced key halts while its groups need it: %v", replaced.Halted())
+	replaced.expect(replaced.Halted() == message.ReasonNone, "a replaced key halts while its groups need it: %v", replaced.Halted())
 
 	r := runningRig(t, 8, 4, 8, 6, 7)
 	r.condemnGroupOne()
-	r.must(r.edit.Run(&directory.Refound{Group: 1, Successor: 3, Nodes: []int{4, 9, 10, 11}, Base: pbft.Checkpoint{Seq: 64, Root: wire.Digest{1}},
+	r.must(r.edit.Run(&directory.Refound{Group: 1, Successor: 3, Nodes: []int{4, 9, 10, 11}, Base: message.Checkpoint{Seq: 64, Root: wire.Digest{1}},
 		Ranges: directory.Everything(), Destroyed: []int{6, 7, 8}}))
 	r.announce()
-	r.expect(r.Halted() == pbft.ReasonReplaced, "the destroyed node goes on: %v", r.Halted())
+	r.expect(r.Halted() == message.ReasonReplaced, "the destroyed node goes on: %v", r.Halted())
 }
 
 type countedBuilds struct {

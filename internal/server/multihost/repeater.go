@@ -3,9 +3,9 @@ package multihost
 import (
 	"math/bits"
 
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // This file retransmits the notices of two-phase commit: the votes and decisions that the keyspaces of a
@@ -50,7 +50,7 @@ type repeater struct {
 }
 
 // wake schedules a pass for now, unless one is already scheduled.
-func (x *repeater) wake(now pbft.Ticks) {
+func (x *repeater) wake(now message.Ticks) {
 	if x.next.at() == never {
 		x.next.by(now)
 	}

@@ -5,22 +5,23 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost/groupclock"
 	"github.com/tagma-db/tagma/internal/state/attribution"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // groupSeat is what the parts of a Replica share.
 type groupSeat struct {
 	Group   uint64
 	Host    *host.Host
-	Config  *pbft.Config // of the host's epoch
+	Config  *message.Config // of the host's epoch
 	Members *placement.Configuration
 	time    *groupclock.Clock // nil until the host starts
 }
@@ -58,8 +59,8 @@ type Replica struct {
 	handover  handover
 	notices   noticeExchange
 
-	found []*pbft.Evidence // since the control plane last ran; the host's pool bounds it
-	liars quorum.Set       // the seats that must not be the primary
+	found []*message.Evidence // since the control plane last ran; the host's pool bounds it
+	liars quorum.Set          // the seats that must not be the primary
 
 	probes linkProbes // see links
 }
@@ -106,7 +107,7 @@ func (n *Node) start(r *Replica) (err error) {
 	r.time = n.timekeeper.newClock(r.Group)
 	r.found, o.Record = slices.Clone(o.Evidence), n.collectEvidence(r, o.Record)
 	o.Event = suspectClocks(r.time, o.Event)
-	o.Epoch = func(cfg *pbft.Config, members *placement.Configuration) {
+	o.Epoch = func(cfg *message.Config, members *placement.Configuration) {
 		r.Config, r.Members, r.speaker, r.notices.stating.speaker = cfg, members, speaker{}, speaker{}
 		r.liars = 0
 		r.time.Enter(groupclock.Group{Size: cfg.Size(), Self: slices.Index(cfg.Members, n.key), TimeBound: cfg.Params.TimeBound})

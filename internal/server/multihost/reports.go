@@ -5,13 +5,13 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Both pauses grow with the number of groups, which bounds the work of group 0.
@@ -25,7 +25,7 @@ const (
 // courier takes a group's last report to group 0.
 type courier struct {
 	number   uint64
-	since    pbft.Ticks // when this member saw it
+	since    message.Ticks // when this member saw it
 	recorded voters
 	repeat   backoff
 }
@@ -74,10 +74,10 @@ func (n *Node) wantsReport(r *Replica, s *group.State) bool {
 	case last.Basis != s.Basis():
 		return true
 	case r.census.report == last.Number && (r.census.large && !slices.ContainsFunc(last.Shards, large) || n.outgrewReport(r, s)):
-		return n.clock.reached(r.courier.since + max(sampleLength, pbft.Ticks(len(n.dir.Groups))*second/reportsPerSecond))
+		return n.clock.reached(r.courier.since + max(sampleLength, message.Ticks(len(n.dir.Groups))*second/reportsPerSecond))
 	case r.census.report == last.Number && differs(r.census.bytes, last.Total.Bytes, floor.Bytes), differs(r.meter.total, last.Total.Load, floor.Load),
 		differs(last.Total.Bytes+last.Drift, last.Total.Bytes, floor.Bytes): // the planner waits for the drift to end
-		return n.clock.reached(r.courier.since + max(minReportPause, pbft.Ticks(len(n.dir.Groups))*second/reportsPerSecond))
+		return n.clock.reached(r.courier.since + max(minReportPause, message.Ticks(len(n.dir.Groups))*second/reportsPerSecond))
 	}
 	return false
 }
@@ -93,7 +93,7 @@ func (n *Node) deliverReport(r *Replica, s *group.State) {
 	}
 }
 
-func (x *courier) onRecorded(keepers *pbft.Config, from auth.PublicKey, m *control.Recorded) {
+func (x *courier) onRecorded(keepers *message.Config, from auth.PublicKey, m *control.Recorded) {
 	if m.Number >= x.number {
 		x.recorded.add(keepers, from)
 	}
@@ -172,7 +172,7 @@ func (x *registrar) reports(e *group.Env) (all []control.Statement) {
 		if st := x.confirmed(g); st.Number > x.batch[id].Number && begins {
 			x.batch[id] = st
 		} else if st.Number > x.batch[id].Number {
-			x.clock.reached(x.clock.now + pbft.Ticks((x.batchAt-wall)/tickMillis+1))
+			x.clock.reached(x.clock.now + message.Ticks((x.batchAt-wall)/tickMillis+1))
 		}
 		if st := x.batch[id]; st.Number > recorded {
 			all = append(all, st)

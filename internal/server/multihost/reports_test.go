@@ -3,14 +3,14 @@ package multihost
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 func TestNodeCannotKeepGroupZeroBusyWithItsDisk(t *testing.T) {
@@ -31,7 +31,7 @@ func TestNodeCannotKeepGroupZeroBusyWithItsDisk(t *testing.T) {
 }
 
 func TestOneKeeperCannotEndTheDeliveryOfAReport(t *testing.T) {
-	keepers, x := &pbft.Config{Members: []auth.PublicKey{keyOf(0), keyOf(1), keyOf(2), keyOf(3)}}, courier{number: 2}
+	keepers, x := &message.Config{Members: []auth.PublicKey{keyOf(0), keyOf(1), keyOf(2), keyOf(3)}}, courier{number: 2}
 	for _, from := range []int{0, 0, 4, strangerID} {
 		x.onRecorded(keepers, keyOf(from), &control.Recorded{Number: 2})
 	}
@@ -43,7 +43,7 @@ func TestOneKeeperCannotEndTheDeliveryOfAReport(t *testing.T) {
 func TestSuccessiveKeepersCannotEndTheDeliveryOfAReport(t *testing.T) {
 	x := courier{number: 2}
 	for _, liar := range []int{3, spareID} {
-		x.onRecorded(&pbft.Config{Members: []auth.PublicKey{keyOf(0), keyOf(1), keyOf(2), keyOf(liar)}}, keyOf(liar), &control.Recorded{Number: 2})
+		x.onRecorded(&message.Config{Members: []auth.PublicKey{keyOf(0), keyOf(1), keyOf(2), keyOf(liar)}}, keyOf(liar), &control.Recorded{Number: 2})
 	}
 	if len(x.recorded) != 1 {
 		t.Errorf("%d members count as having recorded it, want 1", len(x.recorded))

@@ -5,17 +5,17 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Numbers of keys. Groups 0, 1 and 2 are on nodes 0 to 3, 4 to 7 and 8 to 11.
@@ -52,7 +52,7 @@ type rig struct {
 
 	member  bool // Recovery.Member
 	crashed bool // before the next start
-	now     pbft.Ticks
+	now     message.Ticks
 	boots   uint64
 	log     [][]byte
 	stores  map[uint64]*storage.MemRows
@@ -232,7 +232,7 @@ func (d rigDriver) Append(record []byte) uint64 {
 	return uint64(len(d.r.log))
 }
 
-func (d rigDriver) Open(first *pbft.Config) (Resources, error) {
+func (d rigDriver) Open(first *message.Config) (Resources, error) {
 	if slices.Contains(d.r.busy, first.Group) {
 		return nil, ErrStoreBusy
 	}
@@ -265,7 +265,7 @@ func (s rigStore) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 	return host.Open(o, rec)
 }
 
-func (rigStore) Enter(_ *pbft.Config, _ *placement.Configuration, out host.Outbox) host.Outbox {
+func (rigStore) Enter(_ *message.Config, _ *placement.Configuration, out host.Outbox) host.Outbox {
 	return out
 }
 

@@ -3,9 +3,9 @@ package multihost
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -21,9 +21,9 @@ const (
 type roundTrips map[auth.PublicKey]*roundTrip
 
 type roundTrip struct {
-	fastest pbft.Ticks // 0 before the first sample
-	samples int        // since the link was made
-	nonce   uint64     // of the probe under way: its time plus one; 0: none
+	fastest message.Ticks // 0 before the first sample
+	samples int           // since the link was made
+	nonce   uint64        // of the probe under way: its time plus one; 0: none
 }
 
 func (all roundTrips) restart(key auth.PublicKey) bool {
@@ -35,12 +35,12 @@ func (all roundTrips) restart(key auth.PublicKey) bool {
 }
 
 // answered reports whether a Hello answers the probe under way.
-func (all roundTrips) answered(key auth.PublicKey, nonce uint64, now pbft.Ticks) bool {
+func (all roundTrips) answered(key auth.PublicKey, nonce uint64, now message.Ticks) bool {
 	x := all[key]
 	if x == nil || nonce == 0 || nonce != x.nonce {
 		return false
 	}
-	if took := now + 1 - pbft.Ticks(nonce); x.samples == 0 || took < x.fastest {
+	if took := now + 1 - message.Ticks(nonce); x.samples == 0 || took < x.fastest {
 		x.fastest = took
 	}
 	x.samples, x.nonce = x.samples+1, 0
@@ -48,7 +48,7 @@ func (all roundTrips) answered(key auth.PublicKey, nonce uint64, now pbft.Ticks)
 }
 
 // groupRoundTrip ignores the f slowest members, so that faulty ones cannot raise it above a correct one's.
-func groupRoundTrip(times []pbft.Ticks, weak int) pbft.Ticks {
+func groupRoundTrip(times []message.Ticks, weak int) message.Ticks {
 	slices.Sort(times)
 	return min(times[len(times)-weak], maxRoundTrip)
 }
@@ -56,7 +56,7 @@ func groupRoundTrip(times []pbft.Ticks, weak int) pbft.Ticks {
 // fitViewTimeout keeps a group's view timeout above what distance and load alone take, and tells its replica the distance.
 func (n *Node) fitViewTimeout(r *Replica) {
 	members := r.Members.Nodes
-	own, times := members[r.source(n.key).Replica].Zone, make([]pbft.Ticks, len(members))
+	own, times := members[r.source(n.key).Replica].Zone, make([]message.Ticks, len(members))
 	for seat, member := range members {
 		if member.Zone == own {
 			continue

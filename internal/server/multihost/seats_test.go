@@ -6,15 +6,15 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 func TestHostStartsOnceItsSeatIsDurable(t *testing.T) {
@@ -27,7 +27,7 @@ func TestHostStartsOnceItsSeatIsDurable(t *testing.T) {
 }
 
 // hear gives the node closings of group 0.
-func (r *rig) hear(first uint64, chain []*pbft.Closing) {
+func (r *rig) hear(first uint64, chain []*message.Closing) {
 	r.tell(0, 0, &control.Checkpoint{Closings: directory.Closings{First: first, List: chain}})
 	r.settle()
 }
@@ -35,7 +35,7 @@ func (r *rig) hear(first uint64, chain []*pbft.Closing) {
 // spareInGroupZero returns the spare node as the learner of group 0.
 func spareInGroupZero(t *testing.T) *rig {
 	r := runningRig(t, spareID)
-	r.expect(len(r.stores) == 0 && r.Halted() == pbft.ReasonNone, "a node without a seat has opened a store, or stopped")
+	r.expect(len(r.stores) == 0 && r.Halted() == message.ReasonNone, "a node without a seat has opened a store, or stopped")
 	r.seat(0, false, 0, 1, 2, spareID)
 	r.announce()
 	r.settle()
@@ -79,7 +79,7 @@ func TestLearnerTakesOnlyNewerCertifiedCheckpoints(t *testing.T) {
 
 func TestLearnerTakesStateOnlyFromItsAuthor(t *testing.T) {
 	r := spareInGroupZero(t)
-	blob := (&pbft.StateBlob{}).Frame(r.keeper.Epoch.Config, 1)
+	blob := (&message.StateBlob{}).Frame(r.keeper.Epoch.Config, 1)
 	r.expect(!r.deliver(strangerID, blob), "a stranger was heard as member 1")
 }
 
@@ -215,12 +215,12 @@ func TestRetiredKeyFinishesItsEpochAndKeepsItsRows(t *testing.T) {
 	r.restart(r.certify())
 	for _, step := range []func(){func() { r.round(func() {}) }, r.stall, r.settle} {
 		step()
-		r.expect(r.Halted() == pbft.ReasonNone, "the key has stopped while its group may need its vote")
+		r.expect(r.Halted() == message.ReasonNone, "the key has stopped while its group may need its vote")
 	}
 	r.reportStep(1)
 	r.announce()
 	r.settle()
-	r.expect(r.Halted() == pbft.ReasonReplaced && r.stores[1] != nil, "halted: %s; the next key has no rows: %t", r.Halted(), r.stores[1] == nil)
+	r.expect(r.Halted() == message.ReasonReplaced && r.stores[1] != nil, "halted: %s; the next key has no rows: %t", r.Halted(), r.stores[1] == nil)
 }
 
 func (r *rig) condemnGroupOne() {
@@ -230,7 +230,7 @@ func (r *rig) condemnGroupOne() {
 
 // replaceGroupOne starts group 3 from a recovered state that no member has yet.
 func (r *rig) replaceGroupOne() {
-	r.must(r.edit.Run(&directory.Refound{Group: 1, Successor: 3, Nodes: []int{4, 9, 10, 11}, Base: pbft.Checkpoint{Seq: 64, Root: wire.Digest{1}},
+	r.must(r.edit.Run(&directory.Refound{Group: 1, Successor: 3, Nodes: []int{4, 9, 10, 11}, Base: message.Checkpoint{Seq: 64, Root: wire.Digest{1}},
 		Ranges: directory.Everything(), Destroyed: []int{5, 6, 7}}))
 	r.announce()
 	r.settle()

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 func TestClaimsNeedAWeakQuorumOfMembers(t *testing.T) {
@@ -60,11 +60,11 @@ func TestOnlyWantedPagesAreKept(t *testing.T) {
 	}
 }
 
-func (r *rig) probe() *wire.Frame { return (&pbft.Probe{Nonce: 1}).Frame(r.Replica(1).Config) }
+func (r *rig) probe() *wire.Frame { return (&message.Probe{Nonce: 1}).Frame(r.Replica(1).Config) }
 
 func TestCoordinatorPassesOnOnlyWhatItsClientSigned(t *testing.T) {
 	r := runningRig(t, 4)
-	read := (&pbft.Read{Keyspace: []byte("k"), Ops: [][]byte{{1}}}).Frame(r.Replica(1).Config)
+	read := (&message.Read{Keyspace: []byte("k"), Ops: [][]byte{{1}}}).Frame(r.Replica(1).Config)
 	unsigned := control.NewForward(rigSigners[strangerID], keyOf(4), r.probe())
 	unsigned.Client = keyOf(clientID)
 	for name, x := range map[string]struct {
@@ -126,13 +126,13 @@ func TestFramesCountAsTheirSenders(t *testing.T) {
 }
 
 func (r *rig) clientRequest() *wire.Frame {
-	q := pbft.Request{Keyspace: []byte("k"), Number: 1}
+	q := message.Request{Keyspace: []byte("k"), Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(r.clock.wall))
-	return pbft.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{{1}}).Frame()
+	return message.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{{1}}).Frame()
 }
 
 func (r *rig) replied() bool {
-	return slices.ContainsFunc(r.sent, func(x sentFrame) bool { return pbft.Kind(x.Kind) == pbft.KindReply })
+	return slices.ContainsFunc(r.sent, func(x sentFrame) bool { return message.Kind(x.Kind) == message.KindReply })
 }
 
 func TestHostHearsOnlyOfSyncsThatHappened(t *testing.T) {
@@ -238,7 +238,7 @@ func TestRoundTripNeedsItsNonce(t *testing.T) {
 	if all.answered(keyOf(1), 4, 9) || all.answered(keyOf(2), 0, 9) || all.answered(keyOf(3), 5, 9) || !all.answered(keyOf(1), 5, 9) {
 		t.Error("a round trip was measured without its probe")
 	}
-	if got := groupRoundTrip([]pbft.Ticks{0, 2, 2, 40}, 2); got != 2 {
+	if got := groupRoundTrip([]message.Ticks{0, 2, 2, 40}, 2); got != 2 {
 		t.Errorf("one slow member has raised the round trip to %d", got)
 	}
 }

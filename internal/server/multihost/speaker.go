@@ -3,14 +3,14 @@ package multihost
 import (
 	"cmp"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -24,18 +24,18 @@ const (
 type speaker struct {
 	said map[control.Subject]*utterance // the last of each subject
 
-	session  pbft.SessionID
+	session  message.SessionID
 	number   uint64
-	openedAt pbft.Ticks
+	openedAt message.Ticks
 }
 
 type utterance struct {
 	number   uint64
 	digest   wire.Digest
-	next     [2]pbft.Ticks // when it may be sent again without and with its value
-	request  *pbft.Request // the last that carried a long value
-	carrier  *pbft.Request // the last that carried the statement
-	agreedAt pbft.Ticks    // plus 1; 0: not yet
+	next     [2]message.Ticks // when it may be sent again without and with its value
+	request  *message.Request // the last that carried a long value
+	carrier  *message.Request // the last that carried the statement
+	agreedAt message.Ticks    // plus 1; 0: not yet
 }
 
 func (s *speaker) utterance(st *control.Statement) *utterance {
@@ -84,10 +84,10 @@ func (s *speaker) statementDue(c *clock, h *host.Host, st *control.Statement) bo
 
 // stepsIn reports whether this member should submit the value of an agreed statement. Each
 // member before it gets the time to transfer so many bytes to the group, after a pause.
-func (s *speaker) stepsIn(e *env, st *control.Statement, turn, size int, pause pbft.Ticks) bool {
+func (s *speaker) stepsIn(e *env, st *control.Statement, turn, size int, pause message.Ticks) bool {
 	u := s.utterance(st)
 	u.agreedAt = cmp.Or(u.agreedAt, e.clock.now+1)
-	at := u.agreedAt - 1 + pbft.Ticks(turn)*(turnLength+pause+pbft.Ticks(flow.Transit(size)))
+	at := u.agreedAt - 1 + message.Ticks(turn)*(turnLength+pause+message.Ticks(flow.Transit(size)))
 	return e.clock.reached(at) && (turn == 0 || size == 0 || !e.stillArriving(at, size))
 }
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // This file puts the notices of other groups into this group's order. A notice is a message of two-phase commit
@@ -50,21 +50,21 @@ type stating struct {
 	ready    []readyLink // oldest first; each has evidence in incoming
 	deferred []readyLink // likewise; see deferFor
 	rate     batchRate
-	eager    pbft.Ticks // the member does not stand by before this tick
-	nudge    timer      // when to submit a Notify even if it is empty; see nudgePause
+	eager    message.Ticks // the member does not stand by before this tick
+	nudge    timer         // when to submit a Notify even if it is empty; see nudgePause
 
 	speaker   speaker
-	carrier   *pbft.Request // the Notify that is pending, of which there is one at a time
-	submitted pbft.Ticks
+	carrier   *message.Request // the Notify that is pending, of which there is one at a time
+	submitted message.Ticks
 }
 
 type readyLink struct {
 	twophase.Link
-	since pbft.Ticks
+	since message.Ticks
 }
 
 // review queues a link to be stated, if it is confirmed.
-func (ex *noticeExchange) review(l twophase.Link, now pbft.Ticks) {
+func (ex *noticeExchange) review(l twophase.Link, now message.Ticks) {
 	e, x := ex.incoming.find(l), &ex.stating
 	if e != nil && e.confirmed && !e.queued {
 		e.queued, x.ready = true, append(x.ready, readyLink{l, now})
@@ -108,7 +108,7 @@ func (ex *noticeExchange) timeCarrier() {
 
 // statingDue returns when a member should submit its next Notify. While the last one is pending it returns
 // never, because the node asks again after that has executed.
-func (ex *noticeExchange) statingDue() pbft.Ticks {
+func (ex *noticeExchange) statingDue() message.Ticks {
 	x := &ex.stating
 	at := never
 	switch {
@@ -127,7 +127,7 @@ func (ex *noticeExchange) statingDue() pbft.Ticks {
 }
 
 // deferredDue returns when the oldest deferred notice gets a Notify of its own.
-func (ex *noticeExchange) deferredDue() pbft.Ticks {
+func (ex *noticeExchange) deferredDue() message.Ticks {
 	x := &ex.stating
 	if len(x.deferred) == 0 {
 		return never

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // noticeGroup is a group 1 of four members, whose keyspace is a participant. A frame takes one tick.
@@ -38,7 +38,7 @@ func newNoticeGroup(t *testing.T) *noticeGroup {
 	return g
 }
 
-func (g *noticeGroup) run(ticks pbft.Ticks) {
+func (g *noticeGroup) run(ticks message.Ticks) {
 	for range ticks {
 		for turn, r := range g.members {
 			r.round(func() {
@@ -127,7 +127,7 @@ func (g *noticeGroup) notify(kind twophase.Kind, urgent bool, turns ...int) {
 	}
 }
 
-func (g *noticeGroup) untilUnlocked() (took pbft.Ticks) {
+func (g *noticeGroup) untilUnlocked() (took message.Ticks) {
 	for ; g.locked() && took < 3*second; took++ {
 		g.run(1)
 	}
@@ -136,7 +136,7 @@ func (g *noticeGroup) untilUnlocked() (took pbft.Ticks) {
 
 func TestWeakQuorumStatesNoticesAndOthersStepIn(t *testing.T) {
 	g := newNoticeGroup(t)
-	transact := func() pbft.Ticks {
+	transact := func() message.Ticks {
 		g.begin()
 		g.stated = [4]int{}
 		g.commit(false)
@@ -164,12 +164,12 @@ func TestWeakQuorumStatesNoticesAndOthersStepIn(t *testing.T) {
 
 func TestNotifyLingersOnlyInABusyGroupWithoutContention(t *testing.T) {
 	g := newNoticeGroup(t)
-	var prompt pbft.Ticks
+	var prompt message.Ticks
 	for _, x := range []struct {
 		name          string
 		before, after int // requests of clients
 		urgent        bool
-		delay         pbft.Ticks
+		delay         message.Ticks
 	}{{name: "idle"}, {name: "one request", before: 1}, {name: "busy", before: 2, delay: lingerFor},
 		{name: "a request follows", before: 2, after: 1, delay: 2}, {name: "contention", before: 2, urgent: true}} {
 		g.begin()
@@ -213,7 +213,7 @@ func TestNotifyDoesNotLingerBehindItsBatch(t *testing.T) {
 			t.Fatal("no batch names the request")
 		}
 	}
-	backup.notices.linger.requests = [2]pbft.Ticks{g.now, g.now}
+	backup.notices.linger.requests = [2]message.Ticks{g.now, g.now}
 	g.members[2].deliver(g.delayed[0].from, g.delayed[0].frame)
 	g.expect(!backup.Host.Plane().Misses(request.Digest()), "a backup holds back a request that its slot waits for")
 }

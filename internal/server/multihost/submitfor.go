@@ -1,19 +1,19 @@
 package multihost
 
 import (
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // proposalSubmitter submits proposals for operators who cannot sign the request; see control.SubmitFor.
 // It lends them no authority, because it submits only what the threshold of operators has signed.
 type proposalSubmitter struct {
 	speaker speaker
-	last    wire.Digest // the proposal that it has submitted last
-	againAt pbft.Ticks  // from when it may repeat that one
+	last    wire.Digest   // the proposal that it has submitted last
+	againAt message.Ticks // from when it may repeat that one
 }
 
 // onSubmitFor reports whether the message was worth its cost.

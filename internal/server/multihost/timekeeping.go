@@ -4,10 +4,11 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost/groupclock"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Corrections say, by group, how many milliseconds a node adds to its host's clock.
@@ -19,7 +20,7 @@ type timekeeper struct {
 	*env
 
 	host      int64           // the host's clock; 0 before the first round
-	readAt    pbft.Ticks      // when it was read
+	readAt    message.Ticks   // when it was read
 	saved     Corrections     // as last given to Options.SaveCorrections
 	questions []clockQuestion // of this round, at most one for each member of each group
 }
@@ -54,7 +55,7 @@ func (k *timekeeper) newClock(group uint64) *groupclock.Clock {
 // a batch. It passes all events on to next, which may be nil.
 func suspectClocks(c *groupclock.Clock, next func(pbft.Event)) func(pbft.Event) {
 	return func(e pbft.Event) {
-		if e.Reason == pbft.ReasonTime {
+		if e.Reason == message.ReasonTime {
 			c.Suspect()
 		}
 		if next != nil {
@@ -145,7 +146,7 @@ func (n *Node) pollsClocks(r *Replica) bool {
 }
 
 // readClocks gives every replica's clock the host's readings.
-func (n *Node) readClocks(now pbft.Ticks, host int64) {
+func (n *Node) readClocks(now message.Ticks, host int64) {
 	n.timekeeper.readAt, n.timekeeper.host = now, host
 	for r := range n.Replicas {
 		if n.hasDirectory() {

@@ -10,7 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // shortValue is the longest value that every member sends with its statement.
@@ -103,7 +103,7 @@ type planning struct {
 	version    uint64 // of the directory
 	recordings uint64 // of reports
 	running    bool
-	again      pbft.Ticks
+	again      message.Ticks
 	result     []control.Statement
 }
 

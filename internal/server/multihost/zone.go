@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/flow"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -22,10 +22,10 @@ const (
 // because an operator may change the zone again, or its primary may have restarted. Waiting for
 // it to start over gains a faulty member nothing: it gets about one abdication in ten minutes either way.
 type handover struct {
-	notBefore pbft.Ticks
-	pause     pbft.Ticks // that ends then
+	notBefore message.Ticks
+	pause     message.Ticks // that ends then
 	asking    bool
-	askedAt   pbft.Ticks
+	askedAt   message.Ticks
 	poll      backoff
 }
 

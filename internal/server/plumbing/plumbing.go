@@ -6,7 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/tablehooks"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // ControlPlane gives access to a client's links and routes.
@@ -24,4 +24,4 @@ func Beyond(ctx context.Context, c *client.Client, after int64) (revision int64,
 }
 
 // Closings returns what ended the epochs of group 0; see [client.Client.Closings].
-func Closings(c *client.Client) []*pbft.Closing { return c.Closings() }
+func Closings(c *client.Client) []*message.Closing { return c.Closings() }

@@ -1,6 +1,6 @@
 package attribution
 
-import "github.com/tagma-db/tagma/auth"
+import "github.com/tagma-db/tagma/internal/base/auth"
 
 const (
 	// OperationCost is the cost, in rows that a scan passes, that counts as one operation.

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/internal/state/shape"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // buffer is an ordered map of the rows written between two checkpoints. Keys and values

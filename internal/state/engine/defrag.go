@@ -3,8 +3,8 @@ package engine
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Defrag frees the disk space of a keyspace's deleted rows and of unused tree nodes.

@@ -4,9 +4,9 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // An idle replica frees its tree segments, and a power loss meanwhile leaves the state whole.

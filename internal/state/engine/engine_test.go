@@ -11,9 +11,9 @@ import (
 
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // Reads, write costs and roots depend neither on the backend, the buffer size, the timing

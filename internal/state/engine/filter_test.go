@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // The leaves' filters spare most reads for absent keys, and never hide a row: not at the

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // A store loses the root of the second of three partitions. The other two are not affected.

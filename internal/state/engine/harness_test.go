@@ -10,10 +10,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 	"github.com/tagma-db/tagma/internal/state/packed"
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 func must[T any](value T, err error) T {

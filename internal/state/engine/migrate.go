@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // The first layout kept tree nodes in rows, by digest, and committed every slot at once

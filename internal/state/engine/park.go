@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 )
 
 // Unsaved slots exist on disk only in the log. A clean stop parks a copy of their writes in

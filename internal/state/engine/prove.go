@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"cmp"
 
+	"github.com/tagma-db/tagma/internal/state/merkle"
 	"github.com/tagma-db/tagma/internal/state/packed"
-	"github.com/tagma-db/tagma/merkle"
 )
 
 // PartitionOf returns the number of the tree that holds a replicated row.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // A store loses the root of one tree, and a row of another. It fetches no leaf and no other row.

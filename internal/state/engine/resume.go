@@ -5,9 +5,9 @@ import (
 	"crypto/sha256"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/internal/state/shape"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // resumePoint lets an Import continue the work of earlier ones.

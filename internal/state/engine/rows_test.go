@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // machine.Rows forbids writes during a scan, but changing the current row works in the first

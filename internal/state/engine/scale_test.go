@@ -12,10 +12,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // sized is an Engine with numbered rows in a real store, whose reads of tree files are counted.

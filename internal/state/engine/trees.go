@@ -7,10 +7,10 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // trees authenticate the rows after one slot.

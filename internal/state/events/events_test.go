@@ -10,9 +10,9 @@ import (
 	"github.com/tagma-db/tagma/internal/lab/bulletin"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/eventrow"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // board is a keyspace of a bulletin.Machine.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/lab/bulletin"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // state is a keyspace at one version. Its number is that of the step that last wrote, so no two histories share it.

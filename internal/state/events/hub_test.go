@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/lab/bulletin"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // hubbedBoard is a replica that has a board and its subscriptions, and counts what those cost.
@@ -17,7 +17,7 @@ type hubbedBoard struct {
 	*board
 	source         changes.Source
 	hub            *subscription.Hub
-	now            pbft.Ticks
+	now            message.Ticks
 	checks, frames int
 	overloaded     map[auth.PublicKey]bool
 }

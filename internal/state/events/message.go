@@ -3,9 +3,9 @@ package events
 import (
 	"bytes"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // prefix begins every operation of this package, and every answer to one. An answer without it is the machine's own.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // Row is a row whose value is lost. Its tree still has these facts.

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"errors"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Kind says what an Item is.

@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Cursor walks the rows of a tree in either direction. It keeps the nodes on its path,

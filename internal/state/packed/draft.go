@@ -1,6 +1,6 @@
 package packed
 
-import "github.com/tagma-db/tagma/wire"
+import "github.com/tagma-db/tagma/internal/base/wire"
 
 // SaveDraft stores what an unfinished Fetch has, and returns it as the Draft for a later one.
 //

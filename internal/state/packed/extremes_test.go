@@ -3,8 +3,8 @@ package packed
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/shape"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func TestNodeWithoutEntriesIsMalformed(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/internal/state/shape"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // TopLevel names the root of a tree, whatever its level.

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/internal/state/shape"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // leafOf stores a leaf with some keys in the given order, all with one value.

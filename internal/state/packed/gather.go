@@ -3,8 +3,8 @@ package packed
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/shape"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Gatherer reads the tree of a trusted root from wire encodings that are not trusted. Unlike a

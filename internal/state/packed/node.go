@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/internal/state/shape"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Ref identifies a tree or a subtree. The zero Ref is the empty tree.

@@ -1,8 +1,8 @@
 package packed
 
 import (
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Store presents one tree as a merkle.Store. It finds a node once its parent was loaded.

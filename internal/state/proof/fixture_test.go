@@ -6,16 +6,16 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func must[T any](value T, err error) T {
@@ -29,7 +29,7 @@ func must[T any](value T, err error) T {
 type replica struct {
 	t       testing.TB
 	engine  *engine.Engine
-	cfg     *pbft.Config
+	cfg     *message.Config
 	signers []auth.Signer
 	served  directory.Ranges
 	seq     uint64
@@ -39,7 +39,7 @@ type replica struct {
 
 func newReplica(t testing.TB, group uint64) *replica {
 	store := must(storage.OpenPebble(storage.Disk(), t.TempDir(), storage.PebbleOptions{}))
-	r := &replica{t: t, cfg: &pbft.Config{Group: group, Params: pbft.Defaults()}, served: directory.Everything()}
+	r := &replica{t: t, cfg: &message.Config{Group: group, Params: message.Defaults()}, served: directory.Everything()}
 	r.engine = must(engine.Open(engine.Options{Store: store, Run: func(work, done func()) { work(); done() }}))
 	t.Cleanup(func() {
 		r.engine.EndReads()
@@ -70,7 +70,7 @@ func (r *replica) checkpoint(boundary bool) {
 		body.Raw(slices.Concat(root[:], make([]byte, 32)))
 		stable.U16(3)
 		for seat, s := range r.signers[:3] {
-			f := wire.EncodeSigned(wire.Header{Kind: uint8(pbft.KindCheckpoint), Group: r.cfg.Group, Author: uint16(seat)}, body.B, s.Sign)
+			f := wire.EncodeSigned(wire.Header{Kind: uint8(message.KindCheckpoint), Group: r.cfg.Group, Author: uint16(seat)}, body.B, s.Sign)
 			stable.Bytes(f.Raw())
 		}
 		r.signed = directory.Certificate{Stable: stable.B}

@@ -5,12 +5,12 @@ import (
 	"crypto/sha256"
 	"errors"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Errors of Lineage.Open and Chain.Judge.
@@ -43,10 +43,10 @@ type Chain struct {
 
 // rootCheckpoint is a certified checkpoint of group 0.
 type rootCheckpoint struct {
-	pbft.Checkpoint
-	signer   *pbft.Config
-	closings []*pbft.Closing // from the genesis, at least up to signer
-	version  uint64          // of the directory
+	message.Checkpoint
+	signer   *message.Config
+	closings []*message.Closing // from the genesis, at least up to signer
+	version  uint64             // of the directory
 }
 
 // Open verifies the lineage, given version 0 of the directory at the first epoch.
@@ -78,7 +78,7 @@ func (l *Lineage) row(genesis *directory.Copy, v auth.Verifier) (*directory.Grou
 }
 
 // Config returns the group's last epoch.
-func (c *Chain) Config() *pbft.Config { return c.last.Config }
+func (c *Chain) Config() *message.Config { return c.last.Config }
 
 // Trust is what a verifier knows of a cluster.
 type Trust struct {
@@ -98,10 +98,10 @@ type Anchor struct {
 
 // Basis is what a checkpoint's claim about a keyspace relies on.
 type Basis struct {
-	Signer  *pbft.Config
-	Weakest *pbft.Config // the epoch with the fewest members, among all whose keys are trusted
-	Owner   bool         // group 0 or the genesis has assigned the keyspace to the group
-	Version uint64       // of the directory that says so
+	Signer  *message.Config
+	Weakest *message.Config // the epoch with the fewest members, among all whose keys are trusted
+	Owner   bool            // group 0 or the genesis has assigned the keyspace to the group
+	Version uint64          // of the directory that says so
 }
 
 // Judge decides whether a certificate of the group speaks for a keyspace. The caller
@@ -142,7 +142,7 @@ func (c *Chain) Judge(t *Trust, keyspace []byte, x *directory.Certificate, v aut
 }
 
 // relyOn adds the epochs from first up to last.
-func (b *Basis) relyOn(last *pbft.Config, first uint64) {
+func (b *Basis) relyOn(last *message.Config, first uint64) {
 	for cfg := last; cfg != nil && cfg.Epoch >= first; cfg = cfg.Before {
 		if cfg.Size() < b.Weakest.Size() {
 			b.Weakest = cfg

@@ -7,15 +7,15 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 )
 
 // signing is an epoch with its members' keys. Epoch e ends at slot and time 100(e+1).
@@ -30,7 +30,7 @@ func founded(group uint64, keys ...int) signing {
 	for _, key := range keys {
 		members.Nodes = append(members.Nodes, placement.Node{Key: directorytest.Signer(key).Public()})
 	}
-	return signing{directory.Origin{Members: members}.Epoch(&pbft.Config{Params: pbft.Defaults()}, group), keys, members}
+	return signing{directory.Origin{Members: members}.Epoch(&message.Config{Params: message.Defaults()}, group), keys, members}
 }
 
 func (s signing) end() uint64 { return 100 * (s.Config.Epoch + 1) }
@@ -42,7 +42,7 @@ func (s signing) stable(seq, time uint64, root, mark wire.Digest) []byte {
 	body.Raw(slices.Concat(root[:], mark[:]))
 	votes.U16(uint16(s.Config.Size().Quorum()))
 	for seat, key := range s.keys[:s.Config.Size().Quorum()] {
-		header := wire.Header{Kind: uint8(pbft.KindCheckpoint), Group: s.Config.Group, Epoch: s.Config.Epoch, Author: uint16(seat)}
+		header := wire.Header{Kind: uint8(message.KindCheckpoint), Group: s.Config.Group, Epoch: s.Config.Epoch, Author: uint16(seat)}
 		votes.Bytes(wire.EncodeSigned(header, body.B, directorytest.Signer(key).Sign).Raw())
 	}
 	return votes.B
@@ -57,7 +57,7 @@ func (s signing) grow(keys ...int) signing {
 		w.Bytes(next.Encode())
 		w.Bytes(s.stable(s.end(), s.end(), wire.Digest{1}, next.Digest()))
 		r := wire.NewReader(w.B)
-		s.Epoch, s.keys = s.After(s.Config.Epoch, []*pbft.Closing{pbft.DecodeClosing(&r)}), append(slices.Clip(s.keys), key)
+		s.Epoch, s.keys = s.After(s.Config.Epoch, []*message.Closing{message.DecodeClosing(&r)}), append(slices.Clip(s.keys), key)
 	}
 	return s
 }

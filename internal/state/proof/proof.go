@@ -8,7 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/engine"
-	"github.com/tagma-db/tagma/merkle"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 )
 
 // Bounds of one read.

@@ -8,15 +8,15 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // explorer is a machine whose reads use every method of Rows: each four bytes are one call.
@@ -175,7 +175,7 @@ func TestOnlyTheOwnerIsBelieved(t *testing.T) {
 	if _, err := r.verify(owned, q); !errors.Is(err, directory.ErrUnproven) {
 		t.Errorf("a former owner's checkpoint: %v", err)
 	}
-	r.cfg = &pbft.Config{Epoch: 2, Before: &pbft.Config{Epoch: 1, Before: &first}}
+	r.cfg = &message.Config{Epoch: 2, Before: &message.Config{Epoch: 1, Before: &first}}
 	if _, err := r.verify(owned, q); !errors.Is(err, ErrEpoch) {
 		t.Errorf("retired keys: %v", err)
 	}

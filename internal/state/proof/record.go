@@ -8,8 +8,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/merkle"
 )
 
 const (

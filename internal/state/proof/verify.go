@@ -7,14 +7,14 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Errors of Verify. A correct replica can cause only ErrEpoch.
@@ -36,7 +36,7 @@ type Read struct {
 
 // Verify repeats a query on the proven rows. owner is the newest known epoch of the
 // keyspace's owner. Only it and the one before count, so long-retired keys prove nothing.
-func (p *Proof) Verify(owner *pbft.Config, v auth.Verifier, m machine.Reader, q *control.Query) (Read, error) {
+func (p *Proof) Verify(owner *message.Config, v auth.Verifier, m machine.Reader, q *control.Query) (Read, error) {
 	if epoch := p.Certificate.Epoch; epoch != owner.Epoch && (owner.Before == nil || epoch != owner.Before.Epoch) {
 		return Read{}, ErrEpoch
 	}

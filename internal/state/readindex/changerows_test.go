@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 func TestChangesOfARangeAreJoined(t *testing.T) {

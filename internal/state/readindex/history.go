@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/changes"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/test/allocs"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // example returns a result with two long values, its outline, and the page of each.

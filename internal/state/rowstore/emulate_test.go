@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/storage"
 )
 
 func TestEmulatedBatchDeletesExactlyARange(t *testing.T) {

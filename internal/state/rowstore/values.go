@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"sync"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // Values caches the large values of rows. Any goroutine may use it.

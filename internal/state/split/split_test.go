@@ -3,8 +3,8 @@ package split
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // everywhere assigns each row to all nodes.

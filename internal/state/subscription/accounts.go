@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/admission"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // One write can cost a replica a link and a frame for each of thousands of subscriptions, and it is
@@ -65,7 +65,7 @@ type accounts struct {
 	all      []*account                // the same, oldest first
 	debtors  []*account                // those with debt
 	weights  admission.Table[*account] // of their streams
-	paidAt   pbft.Ticks
+	paidAt   message.Ticks
 }
 
 func (as *accounts) of(client auth.PublicKey) *account {
@@ -86,7 +86,7 @@ func (as *accounts) charge(a *account, work int) {
 
 // earn divides the work of the ticks that have passed equally among the debtors. What one of them does
 // not need goes to those with more debt.
-func (as *accounts) earn(now pbft.Ticks) {
+func (as *accounts) earn(now message.Ticks) {
 	ticks := int(min(now-as.paidAt, 1<<16))
 	as.paidAt = now
 	if ticks == 0 {

@@ -3,9 +3,9 @@ package subscription
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // A chain depends only on the keyspace's history, so it goes on across a change of members. What
@@ -41,13 +41,13 @@ func (h *Hub) EndEpoch() {
 }
 
 // Config returns the epoch whose seats the subscriber's methods and Effects name.
-func (s *Subscriber) Config() *pbft.Config { return s.o.Config }
+func (s *Subscriber) Config() *message.Config { return s.o.Config }
 
 // Follow is told of the verified members that serve the keyspace now. The Effects must be empty.
 //
 // The subscription goes on in a later epoch of its group, if it is open and f+1 of the new members have it.
 // One of those is correct, and has checked the user's rights ever since q members agreed on them.
-func (s *Subscriber) Follow(next *pbft.Config) {
+func (s *Subscriber) Follow(next *message.Config) {
 	last := s.o.Config
 	if next == last || s.state == Over {
 		return
@@ -71,7 +71,7 @@ func (s *Subscriber) Follow(next *pbft.Config) {
 }
 
 // reseat moves what is known of each member to its seat in a later epoch, and forgets the removed ones.
-func (s *Subscriber) reseat(next *pbft.Config) {
+func (s *Subscriber) reseat(next *message.Config) {
 	moved := make([]int, s.size) // the new seats by the old; -1: removed
 	for id, key := range s.o.Config.Members {
 		moved[id] = slices.Index(next.Members, key)

@@ -3,9 +3,9 @@ package subscription
 import (
 	"crypto/sha256"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/rowdigest"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Event is an encoded changes.Event. Its two parts are hashed separately, so that subscribers

@@ -4,17 +4,17 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
-func readOf(body []byte) *pbft.Read {
-	return &pbft.Read{Nonce: 7, Keyspace: keyspace, Ops: [][]byte{append([]byte(requestPrefix), body...)}}
+func readOf(body []byte) *message.Read {
+	return &message.Read{Nonce: 7, Keyspace: keyspace, Ops: [][]byte{append([]byte(requestPrefix), body...)}}
 }
 
 // FuzzRequest also gives each request that decodes to a hub, beside a subscriber that must not notice.

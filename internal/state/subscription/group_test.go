@@ -8,14 +8,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 var (
@@ -29,8 +29,8 @@ var (
 // the test executes each slot on all replicas. Frames take no time unless the test holds them back.
 type group struct {
 	*testing.T
-	cfg      *pbft.Config
-	now      pbft.Ticks
+	cfg      *message.Config
+	now      message.Ticks
 	limits   Limits
 	replicas []*replica
 	watchers map[uint64]*watcher // by nonce
@@ -50,7 +50,7 @@ type letter struct {
 type replica struct {
 	*storage.MemRows
 	g       *group
-	cfg     *pbft.Config // of the epoch that it is in
+	cfg     *message.Config // of the epoch that it is in
 	seat    int
 	hub     *Hub
 	charged map[auth.PublicKey]int
@@ -66,7 +66,7 @@ type replica struct {
 
 func newGroup(t *testing.T, n int) *group {
 	g := &group{T: t, now: 1, watchers: map[uint64]*watcher{}, limits: Limits{Subscriptions: 2 << 20, Tail: 32 << 20},
-		cfg: &pbft.Config{Cluster: wire.Digest{1}, Group: 1, Epoch: 1, Params: pbft.Defaults()}, byKey: map[auth.PublicKey]*replica{}}
+		cfg: &message.Config{Cluster: wire.Digest{1}, Group: 1, Epoch: 1, Params: message.Defaults()}, byKey: map[auth.PublicKey]*replica{}}
 	for range n {
 		g.join()
 	}
@@ -131,14 +131,14 @@ func (r *replica) Send(_ auth.PublicKey, u *Update) {
 func silence(*Update) []*Update { return nil }
 
 // request gives the hub a request as the host does.
-func (r *replica) request(client auth.PublicKey, read *pbft.Read) {
+func (r *replica) request(client auth.PublicKey, read *message.Read) {
 	q, err := DecodeRequest(read)
 	switch {
 	case err != nil:
 		r.g.Fatalf("a request does not decode: %v", err)
 	case r.deaf:
 	case r.old && len(read.Ops) > 1:
-		answer := pbft.ReadAnswer{Nonce: read.Nonce, Items: make([]pbft.ReadItem, len(read.Ops))}
+		answer := message.ReadAnswer{Nonce: read.Nonce, Items: make([]message.ReadItem, len(read.Ops))}
 		r.g.toClient = append(r.g.toClient, letter{r.seat, answer.Frame(r.g.cfg, r.seat), read.Nonce})
 	case q.Open != nil:
 		r.hub.Open(client, read.Nonce, read.Keyspace, q)
@@ -249,7 +249,7 @@ type watcher struct {
 	read    kv.KeyChanges
 	user    string
 	stalled bool // it takes nothing
-	due     pbft.Ticks
+	due     message.Ticks
 	events  []kv.Event
 	upTo    int64
 }
@@ -315,7 +315,7 @@ func (w *watcher) step() {
 		if send.Frame.Epoch != to.cfg.Epoch {
 			continue
 		}
-		m, err := pbft.Decode(to.cfg, send.Frame)
+		m, err := message.Decode(to.cfg, send.Frame)
 		if err != nil {
 			w.g.Fatal(err)
 		}

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/admission"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -56,8 +56,8 @@ type Hub struct {
 	source  changes.Source
 	rows    changes.RowSource // the source, if it is one
 	limits  Limits
-	now     pbft.Ticks
-	sweptAt pbft.Ticks
+	now     message.Ticks
+	sweptAt message.Ticks
 
 	streams  map[streamID]*stream
 	topics   map[wire.Digest]*topic // by the keyspace's hash; none is empty
@@ -73,7 +73,7 @@ type Hub struct {
 
 type lazyStream struct {
 	*stream
-	at pbft.Ticks
+	at message.Ticks
 }
 
 // NewHub returns a hub without subscriptions.
@@ -84,7 +84,7 @@ func NewHub(r Replica, source changes.Source) *Hub {
 }
 
 // Advance sets the clock and the limits.
-func (h *Hub) Advance(now pbft.Ticks, limits Limits) {
+func (h *Hub) Advance(now message.Ticks, limits Limits) {
 	h.now, h.limits = now, limits
 	h.accounts.earn(now)
 	for ; len(h.lazy) > 0 && h.lazy[0].at <= now; h.lazy = h.lazy[1:] {

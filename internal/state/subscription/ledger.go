@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // maxMarks bounds the marks of one replica that wait for the sender's events.

@@ -3,9 +3,9 @@ package subscription
 import (
 	"bytes"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Bounds of a subscription. changes.Widen makes any ranges fit.
@@ -23,7 +23,7 @@ const (
 	maxOpBytes = 32 << 10
 )
 
-// A Request travels as the first operation of a pbft.Read, whose nonce identifies the subscription.
+// A Request travels as the first operation of a message.Read, whose nonce identifies the subscription.
 // So it passes the read barrier, counts towards its client's share, and is never forwarded by a
 // coordinator. A replica of an earlier release answers that the operation is malformed, and blames nobody.
 const requestPrefix = "\xffsubscribe 1"
@@ -74,13 +74,13 @@ type Opening struct {
 }
 
 // IsRequest reports whether a read carries a Request.
-func IsRequest(q *pbft.Read) bool {
+func IsRequest(q *message.Read) bool {
 	return (len(q.Ops) == 1 || len(q.Ops) == 2 && string(q.Ops[1]) == rowDigestsOp) && bytes.HasPrefix(q.Ops[0], []byte(requestPrefix))
 }
 
 // answersRowDigests reports whether a frame is the answer to a read that asked for row digests.
-func answersRowDigests(cfg *pbft.Config, f *wire.Frame) bool {
-	m, err := pbft.Decode(cfg, f)
+func answersRowDigests(cfg *message.Config, f *wire.Frame) bool {
+	m, err := message.Decode(cfg, f)
 	if err != nil {
 		return false
 	}
@@ -89,7 +89,7 @@ func answersRowDigests(cfg *pbft.Config, f *wire.Frame) bool {
 }
 
 // Read wraps the request.
-func (q *Request) Read(nonce uint64, keyspace []byte) *pbft.Read {
+func (q *Request) Read(nonce uint64, keyspace []byte) *message.Read {
 	w := wire.Writer{B: []byte(requestPrefix)}
 	w.U64(q.Serial)
 	w.Bool(q.Close)
@@ -110,7 +110,7 @@ func (q *Request) Read(nonce uint64, keyspace []byte) *pbft.Read {
 		w.U32(o.Window)
 		o.Link.encode(&w)
 	}
-	read := &pbft.Read{Nonce: nonce, Keyspace: keyspace, Ops: [][]byte{w.B}}
+	read := &message.Read{Nonce: nonce, Keyspace: keyspace, Ops: [][]byte{w.B}}
 	if q.Open != nil && q.Open.RowDigests {
 		read.Ops = append(read.Ops, []byte(rowDigestsOp))
 	}
@@ -128,7 +128,7 @@ func encodeSpans(w *wire.Writer, spans []changes.Span) {
 const maxRevision = 1<<63 - 1<<32
 
 // DecodeRequest reads the request of a read for which IsRequest holds. It aliases the read.
-func DecodeRequest(read *pbft.Read) (*Request, error) {
+func DecodeRequest(read *message.Read) (*Request, error) {
 	r := wire.NewReader(read.Ops[0][len(requestPrefix):])
 	q := &Request{Serial: r.U64(), Close: r.Bool(), WantMark: r.Bool(), Role: Role(r.U8()), Turn: r.U64(), Verified: r.I64(), Acked: r.I64()}
 	q.Turn, q.KnowsEpoch = q.Turn&^knowsEpochBit, q.Turn&knowsEpochBit != 0
@@ -208,11 +208,11 @@ const (
 )
 
 // Header is that of the updates of one member of an epoch.
-func Header(cfg *pbft.Config, seat int) wire.Header {
+func Header(cfg *message.Config, seat int) wire.Header {
 	return wire.Header{Kind: Kind, Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(seat)}
 }
 
-// Frame encodes the update. The nonce comes first, where pbft.ThreadOf looks for it.
+// Frame encodes the update. The nonce comes first, where message.ThreadOf looks for it.
 func (u *Update) Frame(h wire.Header) *wire.Frame {
 	size := updateBytes
 	for _, r := range u.Revisions {

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"crypto/sha256"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/changes"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // The memory of a stream, and of each of its spans, besides their keys.

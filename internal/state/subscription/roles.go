@@ -3,8 +3,8 @@ package subscription
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -35,14 +35,14 @@ type roles struct {
 	order []int  // all seats: the sender, f prompt witnesses, and the lazy ones
 	turn  uint64 // see Request.Turn
 
-	awaited  int64        // a revision that f+1 witnesses have announced; 0 if none is unverified
-	since    pbft.Ticks   // when the sender could begin to send that
-	deadline pbft.Ticks   // when to judge the sender next
-	activeAt []pbft.Ticks // by seat: when bytes of its events last arrived; 0: never
+	awaited  int64           // a revision that f+1 witnesses have announced; 0 if none is unverified
+	since    message.Ticks   // when the sender could begin to send that
+	deadline message.Ticks   // when to judge the sender next
+	activeAt []message.Ticks // by seat: when bytes of its events last arrived; 0: never
 
-	allowance pbft.Ticks // by which the link has been shown to delay events
-	changes   int        // of the sender for lateness, since a wait last succeeded
-	changedAt pbft.Ticks
+	allowance message.Ticks // by which the link has been shown to delay events
+	changes   int           // of the sender for lateness, since a wait last succeeded
+	changedAt message.Ticks
 }
 
 func (r *roles) sender() int { return r.order[0] }
@@ -57,8 +57,8 @@ func (r *roles) of(seat int) Role {
 	return LazyWitness
 }
 
-func (r *roles) patience() pbft.Ticks {
-	return min(pbft.Ticks(senderPatience)<<min(r.changes/r.size.Weak(), 8), maxPatience)
+func (r *roles) patience() message.Ticks {
+	return min(message.Ticks(senderPatience)<<min(r.changes/r.size.Weak(), 8), maxPatience)
 }
 
 // demote makes a seat the last choice for any role. The seats behind it move up.
@@ -91,7 +91,7 @@ func (r *roles) promote(seat int, late func(seat int) bool) {
 
 // expect starts to wait for a revision that f+1 witnesses have announced, unless the wait for an
 // earlier one goes on. grace allows for a request that is still on its way to the sender.
-func (r *roles) expect(announced, verified int64, now, grace pbft.Ticks) {
+func (r *roles) expect(announced, verified int64, now, grace message.Ticks) {
 	if r.awaited > verified {
 		return
 	}
@@ -108,7 +108,7 @@ func (r *roles) expect(announced, verified int64, now, grace pbft.Ticks) {
 }
 
 // active returns the seats whose bytes are arriving.
-func (r *roles) active(now pbft.Ticks) (seats quorum.Set) {
+func (r *roles) active(now message.Ticks) (seats quorum.Set) {
 	for seat, at := range r.activeAt {
 		if at != 0 && now <= at+senderPatience/2 {
 			seats.Add(seat)
@@ -118,7 +118,7 @@ func (r *roles) active(now pbft.Ticks) (seats quorum.Set) {
 }
 
 // replaceLate replaces the sender if it is late, and reports whether it did.
-func (r *roles) replaceLate(now pbft.Ticks) bool {
+func (r *roles) replaceLate(now message.Ticks) bool {
 	if r.awaited == 0 || now < r.deadline {
 		return false
 	}

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // slowLink carries the frames that have events to one watcher. The replicas share its rate equally.
@@ -126,9 +126,9 @@ func TestLightSubscribersLeaveTheirShareToABusyOne(t *testing.T) {
 }
 
 func TestRolesFollowTheirMembersIntoTheNextEpoch(t *testing.T) {
-	r := roles{size: 4, order: []int{2, 0, 3, 1}, activeAt: []pbft.Ticks{10, 11, 12, 13}}
+	r := roles{size: 4, order: []int{2, 0, 3, 1}, activeAt: []message.Ticks{10, 11, 12, 13}}
 	r.reseat([]int{0, 1, -1, 2}, 7) // the sender leaves, and four members join
-	if !slices.Equal(r.order, []int{0, 2, 1, 3, 4, 5, 6}) || !slices.Equal(r.activeAt, []pbft.Ticks{10, 11, 13, 0, 0, 0, 0}) || r.of(1) != PromptWitness {
+	if !slices.Equal(r.order, []int{0, 2, 1, 3, 4, 5, 6}) || !slices.Equal(r.activeAt, []message.Ticks{10, 11, 13, 0, 0, 0, 0}) || r.of(1) != PromptWitness {
 		t.Errorf("the roles are %+v", r)
 	}
 }

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // changeLongValues replaces long and short values by each other, and deletes one.
@@ -111,7 +111,7 @@ func TestAnswersToTheReplacedOpeningDoNotCount(t *testing.T) {
 func TestALiarCannotReopenAnOpenSubscription(t *testing.T) {
 	g := newGroup(t, 4)
 	w := g.watch("k")
-	w.Receive(3, (&pbft.ReadAnswer{Nonce: w.o.Nonce, Items: make([]pbft.ReadItem, 2)}).Frame(g.cfg, 3), g.now)
+	w.Receive(3, (&message.ReadAnswer{Nonce: w.o.Nonce, Items: make([]message.ReadItem, 2)}).Frame(g.cfg, 3), g.now)
 	g.changeLongValues()
 	if w.check(g.revision()); w.plain || g.replicas[0].hub.counts.Opened != 1 {
 		t.Errorf("plain: %v, after %d openings", w.plain, g.replicas[0].hub.counts.Opened)
@@ -122,7 +122,7 @@ func TestAMalformedAnswerCountsAgainstItsMember(t *testing.T) {
 	g := newGroup(t, 4)
 	g.replicas[0].old = true
 	w := g.watch("k")
-	header := (&pbft.ReadAnswer{}).Frame(g.cfg, 1).Header
+	header := (&message.ReadAnswer{}).Frame(g.cfg, 1).Header
 	if w.Receive(1, wire.Encode(header, []byte{1}), g.now); !w.plain || w.seats[1].state != unsupported {
 		t.Errorf("plain: %v, and the member has state %d", w.plain, w.seats[1].state)
 	}

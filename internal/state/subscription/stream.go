@@ -1,10 +1,10 @@
 package subscription
 
 import (
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -46,7 +46,7 @@ type stream struct {
 	role      Role
 	turn      uint64
 	acked     int64
-	renewedAt pbft.Ticks
+	renewedAt message.Ticks
 	lasts     bool // see Update.Lasts
 
 	knowsEpoch bool // a request of the present epoch has said so; see Request

@@ -3,16 +3,16 @@ package subscription
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Options define a subscription in one group.
 type Options struct {
-	Config   *pbft.Config // the epoch in which it opens
-	Nonce    uint64       // never used before by the client's key
+	Config   *message.Config // the epoch in which it opens
+	Nonce    uint64          // never used before by the client's key
 	Keyspace []byte
 	Op       []byte         // see Opening
 	Ranges   []changes.Span // likewise
@@ -34,7 +34,7 @@ const (
 
 // Effects are what a Subscriber leaves for its caller, who empties the lists.
 type Effects struct {
-	Sends         []pbft.Send
+	Sends         []message.Send
 	Accused       []int // seats of senders whose events f+1 equal marks have contradicted
 	SenderChanges int
 	AskEpochs     bool // the members have entered an epoch that the caller is to verify, and to pass to Follow
@@ -48,7 +48,7 @@ type Subscriber struct {
 	o      Options
 	size   quorum.Size
 	state  State
-	now    pbft.Ticks
+	now    message.Ticks
 	grant  wire.Digest // on which q members agreed
 	plain  bool        // a member knows no row digests, so none uses them
 	seats  []seat
@@ -91,11 +91,11 @@ const (
 )
 
 // NewSubscriber returns a subscriber whose first Step sends the openings.
-func NewSubscriber(o Options, now pbft.Ticks) *Subscriber {
+func NewSubscriber(o Options, now message.Ticks) *Subscriber {
 	size := o.Config.Size()
 	return &Subscriber{o: o, size: size, now: now, seats: make([]seat, size), taken: o.From - 1, acked: o.From - 1, timers: newTimers(now),
 		ledger: ledger{size: size, window: o.Window, verified: o.From - 1, marks: make([][]Mark, size)},
-		roles:  roles{size: size, order: slices.Clone(o.Order), activeAt: make([]pbft.Ticks, size)}}
+		roles:  roles{size: size, order: slices.Clone(o.Order), activeAt: make([]message.Ticks, size)}}
 }
 
 // State returns the subscriber's state as of the last Step.
@@ -126,12 +126,12 @@ func (s *Subscriber) Reach(revision int64) {
 }
 
 // Receive takes a frame that came over the link of a member, and that has the subscription's nonce.
-func (s *Subscriber) Receive(from int, f *wire.Frame, now pbft.Ticks) {
+func (s *Subscriber) Receive(from int, f *wire.Frame, now message.Ticks) {
 	if s.now = now; s.state == Over {
 		return
 	}
 	x := &s.seats[from]
-	if pbft.Kind(f.Kind) == pbft.KindReadAnswer {
+	if message.Kind(f.Kind) == message.KindReadAnswer {
 		s.notUnderstood(from, f)
 		return
 	}
@@ -232,7 +232,7 @@ func (s *Subscriber) Refused(seat int) {
 }
 
 // Arriving says that the bytes of a long frame are arriving from a member. Its answer to a renewal may be behind them.
-func (s *Subscriber) Arriving(seat int, now pbft.Ticks) {
+func (s *Subscriber) Arriving(seat int, now message.Ticks) {
 	s.roles.activeAt[seat], s.seats[seat].heard = now, true
 }
 
@@ -273,7 +273,7 @@ func (s *Subscriber) Close() {
 }
 
 // Step draws the conclusions from what has come, and fills the Effects.
-func (s *Subscriber) Step(now pbft.Ticks) {
+func (s *Subscriber) Step(now message.Ticks) {
 	s.now = now
 	turn := s.roles.turn
 	if s.state == Connecting {
@@ -304,7 +304,7 @@ func (s *Subscriber) Step(now pbft.Ticks) {
 }
 
 // Due returns when Step is needed next, unless something comes before. It is 0 once the subscription is over.
-func (s *Subscriber) Due() pbft.Ticks {
+func (s *Subscriber) Due() message.Ticks {
 	if s.state == Over {
 		return 0
 	}
@@ -456,5 +456,5 @@ func (s *Subscriber) send(seat int, q *Request) {
 	s.serial++
 	x.role, x.turn, x.outdated = s.roles.of(seat), s.roles.turn, false
 	q.Serial, q.Role, q.Turn, q.Verified, q.Acked = s.serial, x.role, x.turn, s.ledger.verified, s.acked
-	s.Sends = append(s.Sends, pbft.Send{To: seat, Frame: s.frameFor(x, q)})
+	s.Sends = append(s.Sends, message.Send{To: seat, Frame: s.frameFor(x, q)})
 }

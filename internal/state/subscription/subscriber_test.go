@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 const second = 100 // ticks
@@ -218,7 +218,7 @@ func TestRestartedReplicasRejoinTheChain(t *testing.T) {
 
 func TestASubscriptionNeedsAQuorum(t *testing.T) {
 	oldRelease := func(g *group, w *watcher, seat int) {
-		w.Receive(seat, (&pbft.ReadAnswer{Nonce: w.o.Nonce}).Frame(g.cfg, seat), g.now)
+		w.Receive(seat, (&message.ReadAnswer{Nonce: w.o.Nonce}).Frame(g.cfg, seat), g.now)
 		g.exchange()
 	}
 	g := newGroup(t, 4)

@@ -2,8 +2,8 @@ package subscription
 
 import (
 	"github.com/tagma-db/tagma/internal/base/flow"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -22,40 +22,40 @@ const (
 
 // timers decides when a subscriber sends requests of its own accord. A time of 0 is not set.
 type timers struct {
-	beganAt   pbft.Ticks
-	roundTrip pbft.Ticks // that the opening took, up to a second
-	renewAt   pbft.Ticks
-	restUntil pbft.Ticks // until then, a renewal may leave out the members that need none
-	openGap   pbft.Ticks // between attempts to open
-	giveUpAt  pbft.Ticks // unless q members serve by then
-	rejoined  quorum.Set // members that were sent an opening since the last renewal, because they had forgotten it
+	beganAt   message.Ticks
+	roundTrip message.Ticks // that the opening took, up to a second
+	renewAt   message.Ticks
+	restUntil message.Ticks // until then, a renewal may leave out the members that need none
+	openGap   message.Ticks // between attempts to open
+	giveUpAt  message.Ticks // unless q members serve by then
+	rejoined  quorum.Set    // members that were sent an opening since the last renewal, because they had forgotten it
 
-	asking     bool       // the next step asks for marks
-	stuckSince pbft.Ticks // since then something has been waiting to be verified
-	askAt      pbft.Ticks
-	askGap     pbft.Ticks
-	ackAt      pbft.Ticks
+	asking     bool          // the next step asks for marks
+	stuckSince message.Ticks // since then something has been waiting to be verified
+	askAt      message.Ticks
+	askGap     message.Ticks
+	ackAt      message.Ticks
 
-	epochsAt  pbft.Ticks // when to ask for the next epoch again
-	epochsGap pbft.Ticks
+	epochsAt  message.Ticks // when to ask for the next epoch again
+	epochsGap message.Ticks
 
 	owed   int64 // see marksOverdue
-	owedAt pbft.Ticks
+	owedAt message.Ticks
 }
 
-func newTimers(now pbft.Ticks) timers {
+func newTimers(now message.Ticks) timers {
 	return timers{beganAt: now, renewAt: now + firstOpenRetry, openGap: firstOpenRetry, giveUpAt: now + openTicks}
 }
 
-func (t *timers) opened(now pbft.Ticks) {
+func (t *timers) opened(now message.Ticks) {
 	t.roundTrip, t.renewAt, t.giveUpAt = min(now-t.beganAt, 100), now+renewTicks, 0
 	t.restUntil = now + quietTicks
 }
 
-func (t *timers) openingFailed(now pbft.Ticks) bool { return now >= t.giveUpAt }
+func (t *timers) openingFailed(now message.Ticks) bool { return now >= t.giveUpAt }
 
 // lacksQuorum is told whether fewer than q members serve, and reports whether that has lasted too long.
-func (t *timers) lacksQuorum(lacks bool, now pbft.Ticks) bool {
+func (t *timers) lacksQuorum(lacks bool, now message.Ticks) bool {
 	if !lacks {
 		t.giveUpAt = 0
 	} else if t.giveUpAt == 0 {
@@ -65,7 +65,7 @@ func (t *timers) lacksQuorum(lacks bool, now pbft.Ticks) bool {
 }
 
 // renewalDue reports whether it is time to renew the subscription, or to repeat its opening.
-func (t *timers) renewalDue(now pbft.Ticks, state State) bool {
+func (t *timers) renewalDue(now message.Ticks, state State) bool {
 	if now < t.renewAt {
 		return false
 	}
@@ -78,7 +78,7 @@ func (t *timers) renewalDue(now pbft.Ticks, state State) bool {
 }
 
 // rests reports whether a renewal that is due may leave members out.
-func (t *timers) rests(quiet bool, now pbft.Ticks) bool {
+func (t *timers) rests(quiet bool, now message.Ticks) bool {
 	if quiet && now < t.restUntil {
 		return true
 	}
@@ -100,12 +100,12 @@ func (t *timers) askNow() { t.asking = true }
 
 func (t *timers) progressed() { t.stuckSince, t.askAt, t.askGap = 0, 0, 0 }
 
-func (t *timers) waitedFor(ticks, now pbft.Ticks) bool {
+func (t *timers) waitedFor(ticks, now message.Ticks) bool {
 	return t.stuckSince != 0 && now >= t.stuckSince+ticks
 }
 
 // askDue reports whether to ask all members for marks. While the subscriber is stuck, it asks with back-off.
-func (t *timers) askDue(stuck bool, now pbft.Ticks) bool {
+func (t *timers) askDue(stuck bool, now message.Ticks) bool {
 	due := t.asking || (stuck && t.askAt != 0 && now >= t.askAt)
 	t.asking = false
 	if !stuck {
@@ -121,7 +121,7 @@ func (t *timers) askDue(stuck bool, now pbft.Ticks) bool {
 }
 
 // epochsDue reports whether to ask for the next epoch. While the subscriber is behind, it asks with back-off.
-func (t *timers) epochsDue(behind bool, now pbft.Ticks) bool {
+func (t *timers) epochsDue(behind bool, now message.Ticks) bool {
 	if !behind {
 		t.epochsAt, t.epochsGap = 0, 0
 	}
@@ -135,7 +135,7 @@ func (t *timers) epochsDue(behind bool, now pbft.Ticks) bool {
 
 // marksOverdue is told which revision waits for further marks, or 0, and reports whether one has waited for
 // too long. It times one revision until that is verified, so marks that trickle in do not restart the wait.
-func (t *timers) marksOverdue(waiting, verified int64, now pbft.Ticks) bool {
+func (t *timers) marksOverdue(waiting, verified int64, now message.Ticks) bool {
 	if waiting == 0 || t.owed <= verified {
 		t.owed, t.owedAt = waiting, now
 	}
@@ -143,7 +143,7 @@ func (t *timers) marksOverdue(waiting, verified int64, now pbft.Ticks) bool {
 }
 
 // ackDue reports whether to acknowledge events of some cost.
-func (t *timers) ackDue(cost, window int, now pbft.Ticks) bool {
+func (t *timers) ackDue(cost, window int, now message.Ticks) bool {
 	if cost >= window/ackShare || (t.ackAt != 0 && now >= t.ackAt) {
 		t.ackAt = 0
 		return cost > 0
@@ -155,9 +155,9 @@ func (t *timers) ackDue(cost, window int, now pbft.Ticks) bool {
 }
 
 // next returns the earliest time that is set.
-func (t *timers) next() pbft.Ticks {
+func (t *timers) next() message.Ticks {
 	next := t.renewAt
-	for _, at := range [...]pbft.Ticks{t.giveUpAt, t.askAt, t.ackAt, t.epochsAt} {
+	for _, at := range [...]message.Ticks{t.giveUpAt, t.askAt, t.ackAt, t.epochsAt} {
 		if at != 0 {
 			next = min(next, at)
 		}

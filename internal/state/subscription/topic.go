@@ -3,9 +3,9 @@ package subscription
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // topic is the subscriptions of one keyspace.
@@ -18,8 +18,8 @@ type topic struct {
 	consulted *index       // the streams by the rows on which their grants depend, but for the slot's doubted ones
 	slot      *capture     // nil unless the running slot has written to the keyspace
 
-	compacted bool       // its subscribers have had no mark since the last compaction
-	markedAt  pbft.Ticks // when they last had one for that reason
+	compacted bool          // its subscribers have had no mark since the last compaction
+	markedAt  message.Ticks // when they last had one for that reason
 }
 
 // maxCaptured bounds the bytes of events that one keyspace captures in one slot. A delete of large

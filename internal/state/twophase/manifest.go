@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // Limits. Times are milliseconds.
@@ -26,7 +26,7 @@ const (
 	manifestHead = 32 + 2*8 + 8 + 4
 	maxMember    = 4 + maxKeyspace + sha256.Size
 
-	maxKeyspace     = 255 // pbft.MaxKeyspace
+	maxKeyspace     = 255 // message.MaxKeyspace
 	clusterKeyspace = "\x00"
 	maxDeadline     = 1 << 60 // so that sums of times cannot overflow
 )

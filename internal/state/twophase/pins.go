@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // pin is the row of a lease that must not end, because prepared parts have locked keys of it.

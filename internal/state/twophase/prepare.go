@@ -2,7 +2,7 @@ package twophase
 
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // Refusal says why a keyspace does not accept a part. Nothing is recorded of it.

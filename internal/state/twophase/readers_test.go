@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 )
 
 // orderFree is the number of //order-free marks in each pure package that has any.
-var orderFree = map[string]int{"pbft": 2, "pbft/internal/content": 1}
+var orderFree = map[string]int{"internal/pbft": 2, "internal/pbft/content": 1}
 
 // TestTree holds the module to its house rules.
 func TestTree(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 // client: one package of the group depends on either, and either depends on another.
 // ARCHITECTURE.md may allow that in a sentence that gives the reason.
 func CheckGroups(t *Tree) []string {
-	central := func(dir string) bool { return Room(dir) == "host" || Room(dir) == "client" }
+	central := func(dir string) bool { return Room(dir) == "internal/host" || Room(dir) == "client" }
 	above, below := map[string]string{}, map[string]string{} // by group, one dependency that puts it there
 	for _, from := range t.Dirs() {
 		for _, to := range dependencies(t, from) {
@@ -39,7 +39,7 @@ func CheckGroups(t *Tree) []string {
 
 // group returns a directory's group, such as internal/state, or "" outside internal.
 func group(dir string) string {
-	if !strings.HasPrefix(dir, "internal/") {
+	if !strings.HasPrefix(dir, "internal/") || strings.Count(Room(dir), "/") < 2 {
 		return ""
 	}
 	return path.Dir(Room(dir))

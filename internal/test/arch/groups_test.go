@@ -5,7 +5,7 @@ import "testing"
 func TestGroups(t *testing.T) {
 	imports := func(dir string) string { return "package p\nimport _ \"" + Module + "/" + dir + "\"\n" }
 	files := []string{
-		"host/internal/exec/a.go", imports("kv"),
+		"internal/host/exec/a.go", imports("kv"),
 		"kv/a.go", imports("internal/tool/netns"),
 		"internal/tool/console/a.go", imports("node"),
 		"node/a.go", imports("client"),
@@ -16,7 +16,7 @@ func TestGroups(t *testing.T) {
 		"internal/state/proof/a_test.go", imports("client"),
 	}
 	want(t, CheckGroups(tree(t, files...)),
-		"internal/tool: internal/tool/console depends on client, but host/internal/exec depends on internal/tool/netns")
+		"internal/tool: internal/tool/console depends on client, but internal/host/exec depends on internal/tool/netns")
 	reason := "`internal/tool` lies both above and below\n`host` or `client` because of this test.\n"
 	want(t, CheckGroups(tree(t, append(files, "ARCHITECTURE.md", reason)...)))
 }

@@ -17,7 +17,7 @@ var violations = []string{
 	"go.mod", "module " + Module + "\ngo 1.27\nrequire example.org/m v0.0.0\nreplace example.org/m => ./m\n",
 	"m/go.mod", "module example.org/m\n",
 	"m/m.go", "package m\n",
-	"auth/auth.go", "package auth\n",
+	"internal/base/auth/auth.go", "package auth\n",
 	"internal/test/testenv/tier.go", "// Package testenv.\npackage testenv\nimport \"testing\"\nfunc Helper(t testing.TB) { t.Skip() }\n",
 	"kv/access_test.go", "package kv\nimport \"testing\"\nfunc TestAuthority(*testing.T) {\n" + statements(99) + "}\n",
 	"kv/change.go", "package kv\ntype R[T any] int\nfunc (r *R[T]) long() {\n// A comment counts.\n" + statements(68) + "}\n" +
@@ -40,12 +40,12 @@ func check(tb testing.TB) { tb.SkipNow() }
 func Example() { time.Sleep(1) }
 `,
 	"node/doc.go", "// Package node.\npackage node\nimport (\"testing\"; \"time\")\nfunc f() { time.Sleep(1) }\nfunc helper(t testing.TB) { t.Skip() }\n",
-	"pbft/doc.go", "// Package pbft.\npackage pbft\nimport (\n_ \"bytes\"\n_ \"math/rand/v2\"\n_ \"os\"\n_ \"unsafe\"\n_ \"example.org/m\"\n_ \"sync\"\n)\n",
-	"pbft/new_test.go", "package pbft\nimport _ \"time\"\n",
+	"internal/pbft/doc.go", "// Package pbft.\npackage pbft\nimport (\n_ \"bytes\"\n_ \"math/rand/v2\"\n_ \"os\"\n_ \"unsafe\"\n_ \"example.org/m\"\n_ \"sync\"\n)\n",
+	"internal/pbft/new_test.go", "package pbft\nimport _ \"time\"\n",
 	"sim/doc.go", "// Package sim.\npackage sim\nimport _ \"math/rand/v2\"\n",
 	"sim/internal/new/doc.go", "// Package new.\npackage new\nimport _ \"math/rand\"\n",
-	"wire/doc.go", "// Package wire.\npackage wire\nfunc Fail() error { return nil }\nfunc old() { Fail() }\n",
-	"wire/new.go", "package wire\nfunc added() { Fail() }\n",
+	"internal/base/wire/doc.go", "// Package wire.\npackage wire\nfunc Fail() error { return nil }\nfunc old() { Fail() }\n",
+	"internal/base/wire/new.go", "package wire\nfunc added() { Fail() }\n",
 }
 
 // TestLinter runs the golangci-lint that scripts/lint.sh names, with the committed configuration.
@@ -62,7 +62,7 @@ func TestLinter(t *testing.T) {
 	}
 	withoutColumns := regexp.MustCompile(`(\.go:\d+):\d+`).ReplaceAllString(strings.TrimSpace(string(out)), "$1")
 	want(t, slices.Sorted(strings.Lines(withoutColumns)),
-		"auth/auth.go:1: package-comments: should have a package comment",
+		"internal/base/auth/auth.go:1: package-comments: should have a package comment",
 		"kv/access_test.go:3: Function 'TestAuthority' is too long",
 		"kv/change.go:3: Function 'long' is too long",
 		"kv/clash.go:4: Function 'init' is too long",
@@ -73,13 +73,13 @@ func TestLinter(t *testing.T) {
 		"kv/execute_test.go:6: use of `time.Sleep` forbidden",
 		"kv/execute_test.go:7: use of `t.Skip` forbidden",
 		"node/doc.go:5: use of `t.Skip` forbidden",
-		"pbft/doc.go:5: import 'math/rand/v2' is not allowed",
-		"pbft/doc.go:6: import 'os' is not allowed",
-		"pbft/doc.go:7: import 'unsafe' is not allowed",
-		"pbft/doc.go:8: import 'example.org/m' is not allowed",
-		"pbft/doc.go:9: import 'sync' is not allowed",
+		"internal/pbft/doc.go:5: import 'math/rand/v2' is not allowed",
+		"internal/pbft/doc.go:6: import 'os' is not allowed",
+		"internal/pbft/doc.go:7: import 'unsafe' is not allowed",
+		"internal/pbft/doc.go:8: import 'example.org/m' is not allowed",
+		"internal/pbft/doc.go:9: import 'sync' is not allowed",
 		"sim/internal/new/doc.go:3: import 'math/rand' is not allowed",
-		"wire/new.go:2: Error return value is not checked",
-		"wire/new.go:2: func added is unused",
+		"internal/base/wire/new.go:2: Error return value is not checked",
+		"internal/base/wire/new.go:2: func added is unused",
 	)
 }

@@ -20,7 +20,7 @@ func CheckPure(t *Tree) []string {
 		for _, spec := range f.Syntax.Imports {
 			importPath, _ := strconv.Unquote(spec.Path.Value)
 			dir, own := ownDir(importPath)
-			crashableDisk := room == "sim" && dir == "storage"
+			crashableDisk := room == "sim" && dir == "internal/state/storage"
 			checksMachineType := f.Path == "sim/service.go" && dir == "internal/base/embedding" // before any run
 			examinesMachine := f.Path == "sim/service.go" && dir == "internal/base/isolate"     // after a run, or to end it
 			if own && !t.pure(dir) && !crashableDisk && !checksMachineType && !examinesMachine {

@@ -12,15 +12,16 @@ import (
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
 	{"internal/base/asowner", "internal/test/testport"},
-	{"wire", "internal/state/trail", "internal/state/eventrow", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "internal/base/queryctx", "internal/base/fanout", "quorum", "internal/base/fdlimit", "internal/base/spool", "internal/base/disksort", "internal/base/sdnotify", "internal/base/sockets", "internal/base/shell", "internal/base/release", "internal/lab/netns", "internal/lab/launch", "internal/lab/locals3"},
+	{"internal/base/wire", "internal/state/trail", "internal/state/eventrow", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "internal/base/queryctx", "internal/base/fanout", "internal/base/quorum", "internal/base/fdlimit", "internal/base/spool", "internal/base/disksort", "internal/base/sdnotify", "internal/base/sockets", "internal/base/shell", "internal/base/release", "internal/lab/netns", "internal/lab/launch", "internal/lab/locals3"},
 	{"machine", "internal/base/admission", "internal/lab/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/state/rowdigest", "internal/base/memory", "internal/base/monitorhttp"},
-	{"internal/lab/inject", "internal/lab/bulletin", "internal/base/embedding", "internal/base/isolate", "internal/base/jobs", "internal/base/damage", "internal/base/importmark", "auth", "merkle", "internal/state/split", "internal/state/changes", "internal/state/loss", "internal/state/keyscan", "internal/state/rowstore"},
+	{"internal/lab/inject", "internal/lab/bulletin", "internal/base/embedding", "internal/base/isolate", "internal/base/jobs", "internal/base/damage", "internal/base/importmark", "internal/base/auth", "internal/state/merkle", "internal/state/split", "internal/state/changes", "internal/state/loss", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol", "internal/state/readindex", "internal/state/twophase"},
-	{"pbft", "kv", "placement", "storage", "transport", "internal/base/edverify", "internal/state/packed", "internal/state/events"},
+	{"internal/pbft", "kv", "internal/cluster/placement", "internal/state/storage", "internal/transport", "internal/base/edverify", "internal/state/packed", "internal/state/events"},
+	{"internal/session"},
 	{"internal/base/advice", "internal/base/catalog", "internal/base/shardwalk", "internal/cluster/directory", "internal/state/engine", "internal/state/readtxn", "internal/state/subscription", "internal/lab/wideops"},
 	{"internal/base/outcome", "internal/base/txnparts", "internal/base/tablehooks", "internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
 	{"internal/cluster/group", "internal/state/attribution", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
-	{"host", "client", "internal/tool/records", "internal/tool/txntext"},
+	{"internal/host", "client", "internal/tool/records", "internal/tool/txntext"},
 	{"service", "internal/tool/hostcmd", "internal/tool/sizing", "internal/server/plumbing", "internal/server/auditlog", "internal/lab/model", "internal/lab/tablecache"},
 	{"internal/server/multihost", "internal/server/dynamo", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
 	{"internal/tool/revert", "node", "gateway", "sim", "examples/queue", "internal/tool/health", "internal/tool/dynamoitems", "internal/tool/moment"},
@@ -36,10 +37,16 @@ var layers = [][]string{
 // free rooms stand outside the rows, and serve tests.
 var free = []string{"internal/test/allocs", "internal/test/arch", "internal/test/bubble", "internal/test/codectest", "internal/test/compat", "internal/test/deploycheck", "internal/test/localreads", "internal/test/modules", "internal/test/mutate", "internal/test/mutation", "internal/test/overlay", "internal/test/platform", "internal/test/readfault", "internal/test/reference", "internal/test/syncs", "internal/test/testcluster", "internal/test/testenv", "internal/test/wholesystem"}
 
+// ungrouped are the rooms directly below internal that have packages below them.
+var ungrouped = []string{"host", "pbft"}
+
 // Room names the room that a directory belongs to: its first element, or the
 // first three under internal. The packages below service, which link a node, are rooms of their own.
 func Room(dir string) string {
 	parts := strings.Split(dir, "/")
+	if parts[0] == "internal" && len(parts) > 1 && slices.Contains(ungrouped, parts[1]) {
+		return path.Join(parts[:2]...)
+	}
 	if parts[0] == "internal" {
 		return path.Join(parts[:min(len(parts), 3)]...)
 	}

@@ -40,26 +40,26 @@ func want(t *testing.T, bad []string, fragments ...string) {
 
 func TestRooms(t *testing.T) {
 	tr := tree(t,
-		"ARCHITECTURE.md", "`pbft` `kv` `wire` `sim` `cmd`",
+		"ARCHITECTURE.md", "`internal/pbft` `kv` `internal/base/wire` `sim` `cmd`",
 		"attic/a.go", "package attic\n",
-		"cmd/tagma/main.go", "package main\nimport _ \""+Module+"/storage\"\n",
-		"host/host.go", "package host\n",
+		"cmd/tagma/main.go", "package main\nimport _ \""+Module+"/internal/state/storage\"\n",
+		"internal/host/host.go", "package host\n",
 		"internal/attic/a.go", "package attic\n",
-		"internal/test/arch/a.go", "package arch\nimport _ \""+Module+"/pbft\"\n",
-		"kv/kv.go", "package kv\nimport _ \""+Module+"/pbft\"\n",
+		"internal/test/arch/a.go", "package arch\nimport _ \""+Module+"/internal/pbft\"\n",
+		"kv/kv.go", "package kv\nimport _ \""+Module+"/internal/pbft\"\n",
 		"kv/kv_test.go", "package kv\nimport _ \""+Module+"/sim\"\n",
 		"kv/sub/a.go", "package sub\nimport _ \""+Module+"/kv\"\n",
-		"pbft/pbft.go", "package pbft\nimport _ \""+Module+"/wire\"\n",
+		"internal/pbft/pbft.go", "package pbft\nimport _ \""+Module+"/internal/base/wire\"\n",
 		"sim/sim.go", "package sim\nimport _ \""+Module+"/internal/test/arch\"\n",
-		"wire/wire.go", "package wire\nimport _ \""+Module+"/pbft\"\n",
+		"internal/base/wire/wire.go", "package wire\nimport _ \""+Module+"/internal/pbft\"\n",
 	)
 	want(t, CheckRooms(tr),
 		`attic/a.go:1: room "attic" is unknown`,
 		`internal/attic/a.go:1: room "internal/attic" is unknown`,
-		"kv/kv.go:2: kv (row 5) imports pbft (row 5)",
+		"internal/base/wire/wire.go:2: internal/base/wire (row 1) imports internal/pbft (row 5)",
+		"kv/kv.go:2: kv (row 5) imports internal/pbft (row 5)",
 		"sim/sim.go:2: sim imports internal/test/arch, which is in no row",
-		"wire/wire.go:2: wire (row 1) imports pbft (row 5)",
-		"ARCHITECTURE.md:1: does not mention the room `host`",
+		"ARCHITECTURE.md:1: does not mention the room `internal/host`",
 	)
 }
 
@@ -81,9 +81,9 @@ func TestLoadSkipsWhatIsNotOurs(t *testing.T) {
 
 func TestPure(t *testing.T) {
 	tr := tree(t,
-		"host/host.go", "package host\nimport _ \""+Module+"/storage\"\nimport _ \""+Module+"/pbft\"\n",
+		"internal/host/host.go", "package host\nimport _ \""+Module+"/internal/state/storage\"\nimport _ \""+Module+"/internal/pbft\"\n",
 		"node/node.go", "package node\nimport \"time\"\nfunc f() { go time.Now() }\n",
-		"pbft/pbft.go", `package pbft
+		"internal/pbft/pbft.go", `package pbft
 import (
 	"bytes"
 	"math/rand/v2"
@@ -100,32 +100,32 @@ func f(x int) float64 {
 }
 var d time.Duration = time.Since(time.Unix(0, 0))
 `,
-		"pbft/pbft_test.go", "package pbft\nimport \"time\"\nvar c2 chan float64\n",
-		"sim/sim.go", "package sim\nimport \"math/rand/v2\"\nimport _ \""+Module+"/storage\"\n",
+		"internal/pbft/pbft_test.go", "package pbft\nimport \"time\"\nvar c2 chan float64\n",
+		"sim/sim.go", "package sim\nimport \"math/rand/v2\"\nimport _ \""+Module+"/internal/state/storage\"\n",
 	)
 	want(t, CheckPure(tr),
-		`host/host.go:2: host is pure and may not import "`+Module+`/storage"`,
-		"pbft/pbft.go:9: pbft is pure and may not use channels",
-		"pbft/pbft.go:10: pbft is pure and may not use float64",
-		"pbft/pbft.go:11: pbft is pure and may not use a go statement",
-		"pbft/pbft.go:12: pbft is pure and may not use select",
-		"pbft/pbft.go:13: pbft is pure and may not use a channel send",
-		"pbft/pbft.go:14: pbft is pure and may not use float64",
-		"pbft/pbft.go:14: pbft is pure and may not use a channel receive",
-		"pbft/pbft.go:16: pbft is pure and may not use time.Since",
+		`internal/host/host.go:2: internal/host is pure and may not import "`+Module+`/internal/state/storage"`,
+		"internal/pbft/pbft.go:9: internal/pbft is pure and may not use channels",
+		"internal/pbft/pbft.go:10: internal/pbft is pure and may not use float64",
+		"internal/pbft/pbft.go:11: internal/pbft is pure and may not use a go statement",
+		"internal/pbft/pbft.go:12: internal/pbft is pure and may not use select",
+		"internal/pbft/pbft.go:13: internal/pbft is pure and may not use a channel send",
+		"internal/pbft/pbft.go:14: internal/pbft is pure and may not use float64",
+		"internal/pbft/pbft.go:14: internal/pbft is pure and may not use a channel receive",
+		"internal/pbft/pbft.go:16: internal/pbft is pure and may not use time.Since",
 	)
 }
 
 func TestMaps(t *testing.T) {
 	tr := tree(t,
-		"wire/wire.go", "package wire\ntype Set map[int]bool\nfunc Make() (s struct{ In Set }) { return }\n",
+		"internal/base/wire/wire.go", "package wire\ntype Set map[int]bool\nfunc Make() (s struct{ In Set }) { return }\n",
 		"node/node.go", "package node\nfunc f() { for range map[int]int{} {} }\n",
-		"pbft/pbft.go", `package pbft
+		"internal/pbft/pbft.go", `package pbft
 import (
 	"example.org/unknown"
 	m "maps"
 	"slices"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 type Replica struct { some map[string][]map[int]int; ring []int }
 func (r *Replica) step() {
@@ -155,12 +155,12 @@ func generic[M ~map[K]V, K comparable, V any](x M) { for range x { } }
 		where = append(where, strings.Join(strings.Fields(line)[:2], " "))
 	}
 	want(t, where,
-		"pbft/pbft.go:10: iteration", "pbft/pbft.go:11: iteration", "pbft/pbft.go:14: iteration",
-		"pbft/pbft.go:15: iteration", "pbft/pbft.go:16: iteration", "pbft/pbft.go:21: iteration",
-		"pbft/pbft.go:24: iteration", "pbft/pbft.go:28: iteration", "pbft/pbft.go:25: order-free",
+		"internal/pbft/pbft.go:10: iteration", "internal/pbft/pbft.go:11: iteration", "internal/pbft/pbft.go:14: iteration",
+		"internal/pbft/pbft.go:15: iteration", "internal/pbft/pbft.go:16: iteration", "internal/pbft/pbft.go:21: iteration",
+		"internal/pbft/pbft.go:24: iteration", "internal/pbft/pbft.go:28: iteration", "internal/pbft/pbft.go:25: order-free",
 	)
-	if len(marks) != 1 || marks["pbft"] != 3 {
-		t.Errorf("marks %v, want 3 in pbft", marks)
+	if len(marks) != 1 || marks["internal/pbft"] != 3 {
+		t.Errorf("marks %v, want 3 in internal/pbft", marks)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 func check(t *testing.T, err error) {

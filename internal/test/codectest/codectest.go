@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // Refuses requires that valid survives its encoding, and that the encodings of the others do not decode as its type.

@@ -9,13 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // StartFixture unpacks a cluster fixture and runs all its nodes with the given binary.
@@ -40,7 +41,7 @@ func StartFixture(t testing.TB, f Fixture, tagma string) *testcluster.Processes 
 }
 
 // readMembers returns the newest epoch that a client directory knows.
-func readMembers(t testing.TB, dir string) (*client.Genesis, *pbft.Config, *placement.Configuration) {
+func readMembers(t testing.TB, dir string) (*client.Genesis, *message.Config, *placement.Configuration) {
 	genesis, err := client.ReadGenesis(filepath.Join(dir, client.GenesisFile))
 	check(t, err)
 	cfg, err := genesis.Config()
@@ -60,16 +61,16 @@ func readMembers(t testing.TB, dir string) (*client.Genesis, *pbft.Config, *plac
 
 // move requests the next configuration at its own addresses, which a client.Client
 // would not dial, and returns the chain of epochs once every node has recorded it.
-func move(t testing.TB, c *testcluster.Processes, genesis *client.Genesis, cfg *pbft.Config, next *placement.Configuration) (chain []*pbft.Closing) {
+func move(t testing.TB, c *testcluster.Processes, genesis *client.Genesis, cfg *message.Config, next *placement.Configuration) (chain []*message.Closing) {
 	operator, err := client.ReadKey(filepath.Join(c.Dir, "operator", client.KeyFile))
 	check(t, err)
 	key, err := client.ReadKey(filepath.Join(c.Dir, "client", client.KeyFile))
 	check(t, err)
 	identity, err := transport.NewIdentity(key)
 	check(t, err)
-	q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
+	q := message.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(time.Now().UnixMilli()))
-	request := pbft.NewRequest(cfg, auth.NewSigner(key), q, [][]byte{placement.Sign(cfg.Cluster, next, auth.NewSigner(operator), nil)})
+	request := message.NewRequest(cfg, auth.NewSigner(key), q, [][]byte{placement.Sign(cfg.Cluster, next, auth.NewSigner(operator), nil)})
 
 	var links []*transport.Link
 	for _, n := range next.Nodes {

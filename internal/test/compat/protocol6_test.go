@@ -9,11 +9,11 @@ import (
 	"github.com/tagma-db/tagma/examples/queue"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // TestConvictedFixture opens a conviction with its proof, client keys that were added together, and a checked series.
@@ -23,7 +23,7 @@ func TestConvictedFixture(t *testing.T) {
 	c := startUnfinished(t, Convicted)
 	equal(t, pairs(t, connect(t, c.Dir, "default"), kv.Range{Interval: kv.Prefix([]byte("last"))}), "last=acknowledged")
 	s := must(c.conn.Directory(t.Context()))
-	if x := s.StandingConvictions(2); s.Protocol() != 6 || len(x) == 0 || x[0].Charge != pbft.ChargeEquivocation || planner.RemovalsOf(s, 0).State(x[0]) != directory.RemovalNoSpare {
+	if x := s.StandingConvictions(2); s.Protocol() != 6 || len(x) == 0 || x[0].Charge != message.ChargeEquivocation || planner.RemovalsOf(s, 0).State(x[0]) != directory.RemovalNoSpare {
 		t.Errorf("the fixture has protocol %d and the convictions %+v", s.Protocol(), s.Convictions())
 	}
 

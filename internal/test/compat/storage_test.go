@@ -14,17 +14,17 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 func must[T any](value T, err error) T {
@@ -130,7 +130,7 @@ func TestFixturesMigrateWithACrashAtEveryStep(t *testing.T) {
 			return rows
 		}
 		// state compares the roots with those that the release signed, and each row with the last.
-		state := func(fsys storage.FS) pbft.Checkpoint {
+		state := func(fsys storage.FS) message.Checkpoint {
 			rows := open(fsys)
 			replica := must(host.OpenRemains(o, log))
 			last := must(replica.Seal())

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 const zones = 3

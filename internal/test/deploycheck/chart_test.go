@@ -15,10 +15,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 const chart = root + "/deploy/helm/tagma"

@@ -7,17 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(m) }
@@ -68,7 +68,7 @@ func run(t *testing.T, test func(*world)) {
 			w.place(h, zoneOf(id), w.hosts[:id])
 		}
 		for id := range w.hosts {
-			w.cluster.Start(id, node.Options{Behave: func(cfg *pbft.Config, self int, signer auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {
+			w.cluster.Start(id, node.Options{Behave: func(cfg *message.Config, self int, signer auth.Signer, next host.Outbox, after func(message.Ticks, func())) (host.Outbox, error) {
 				lying, err := sim.Behaviour("lie", cfg, self, signer, next, after)
 				return outbox{next, lying, w, cfg, id}, err
 			}})
@@ -131,13 +131,13 @@ type outbox struct {
 	host.Outbox
 	lying host.Outbox
 	w     *world
-	cfg   *pbft.Config
+	cfg   *message.Config
 	node  int
 }
 
 func (o outbox) ToClient(key auth.PublicKey, f *wire.Frame) {
 	o.w.mu.Lock()
-	if m, err := pbft.Decode(o.cfg, f); err == nil {
+	if m, err := message.Decode(o.cfg, f); err == nil {
 		if a, ok := m.ReadAnswer(); ok && !isPoll(a) {
 			o.w.answers[key] = append(o.w.answers[key], answered{o.node, a.Nonce})
 		}
@@ -152,7 +152,7 @@ func (o outbox) ToClient(key auth.PublicKey, f *wire.Frame) {
 }
 
 // isPoll reports whether an answer is only for the question with which a gateway watches the quorum once a second.
-func isPoll(a *pbft.ReadAnswer) bool {
+func isPoll(a *message.ReadAnswer) bool {
 	if _, indexed := a.SlotRead(); !indexed || len(a.Items) != 2 { // the last item has the slot
 		return false
 	}

@@ -11,9 +11,9 @@ const criticalList = "sim/mutants/critical.txt"
 
 // criticalFunctions can cause a stall or a loss with almost any mutant, so all their mutants are critical.
 var criticalFunctions = map[string]string{
-	"pbft/slotlog.go":                       "slotLog.proposeAbove",
-	"pbft/internal/session/indexed.go":      "Client.askByKind",
-	"storage/tail.go":                       "Log.mayHideSync",
+	"internal/pbft/slotlog.go":              "slotLog.proposeAbove",
+	"internal/session/indexed.go":           "Client.askByKind",
+	"internal/state/storage/tail.go":        "Log.mayHideSync",
 	"internal/server/multihost/linkwait.go": "Node.onUnreached",
 }
 

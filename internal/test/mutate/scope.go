@@ -12,7 +12,8 @@ type scope []string
 
 var (
 	// replicaSide is the code on which the safety of a replica rests.
-	replicaSide = scope{"auth", "quorum", "wire", "merkle", "pbft/...", "host/...", "kv", "storage", "transport",
+	replicaSide = scope{"kv", "internal/pbft/...", "internal/session", "internal/host/...", "internal/transport",
+		"internal/base/auth", "internal/base/quorum", "internal/base/wire",
 		"internal/base/codec", "internal/base/edverify", "internal/base/shard", "internal/base/txnparts", "internal/state/...",
 		"internal/cluster/control", "internal/cluster/directory", "internal/cluster/group", "internal/cluster/protocol",
 		"internal/server/multihost/..."}

@@ -8,12 +8,12 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/failpoint"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 var (
-	errTimeout = &advice.Error{Outcome: pbft.OutcomeNotDone, Cause: "injected timeout", Err: context.DeadlineExceeded}
-	errFailure = &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "injected error"}
+	errTimeout = &advice.Error{Outcome: session.OutcomeNotDone, Cause: "injected timeout", Err: context.DeadlineExceeded}
+	errFailure = &advice.Error{Outcome: session.OutcomeUnknown, Cause: "injected error"}
 )
 
 // fault fails the nth read of one trial.

@@ -12,6 +12,6 @@
 // # Names in templates
 //
 // A template names a constant by its directory, as in "kv.MaxKey", whether it is exported or not. A third
-// element selects a keyed value within a variable or function, as in "host.DefaultSessions.Expiry".
+// element selects a keyed value within a variable or function, as in "internal/host.DefaultSessions.Expiry".
 // The values are read from the source, without building it. [Render] lists the functions that print them.
 package reference

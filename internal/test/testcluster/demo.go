@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/lab/launch"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // Demo is a running `tagma demo`.

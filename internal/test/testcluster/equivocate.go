@@ -3,14 +3,14 @@ package testcluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Equivocate is a node.Options.Behave for a demo cluster. The node follows each prepare with one for another batch.
-func Equivocate(_ *pbft.Config, _ int, signer auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+func Equivocate(_ *message.Config, _ int, signer auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 	return equivocator{next, signer}, nil
 }
 
@@ -20,7 +20,7 @@ type equivocator struct {
 }
 
 func (e equivocator) ToReplica(seat int, f *wire.Frame) {
-	if e.Outbox.ToReplica(seat, f); pbft.Kind(f.Kind) == pbft.KindPrepare {
+	if e.Outbox.ToReplica(seat, f); message.Kind(f.Kind) == message.KindPrepare {
 		other := slices.Clone(f.Body)
 		other[len(other)-1]++
 		e.Outbox.ToReplica(seat, wire.EncodeSigned(f.Header, other, e.signer.Sign))

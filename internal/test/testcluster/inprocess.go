@@ -14,17 +14,17 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Genesis describes a cluster of the newest protocol version, with one group, one client
 // and one operator. A test may edit it before Create adds the keys and addresses.
 func Genesis(nodes int) *client.Genesis {
 	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().UTC().Format(time.RFC3339), Protocol: client.NewestProtocol(),
-		Clients: make([]string, 1), Operators: make([]string, 1), Params: client.NewGenesisParams(pbft.Defaults())}
+		Clients: make([]string, 1), Operators: make([]string, 1), Params: client.NewGenesisParams(message.Defaults())}
 	for id := range nodes {
 		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id})
 	}

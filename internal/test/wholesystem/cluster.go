@@ -10,18 +10,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // The genesis has these client keys.
@@ -153,7 +153,7 @@ func (m *machine) String() string { return filepath.Base(m.dir) }
 func (m *machine) start() {
 	o := node.Options{Dir: m.dir, FS: m.disk, Log: slog.New(errorTrap{m.log.Handler(), m}), Memory: 128 << 20}
 	if m.lie != "" {
-		o.Behave = func(cfg *pbft.Config, seat int, signer auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {
+		o.Behave = func(cfg *message.Config, seat int, signer auth.Signer, next host.Outbox, after func(message.Ticks, func())) (host.Outbox, error) {
 			return sim.Behaviour(m.lie, cfg, seat, signer, next, after)
 		}
 	}

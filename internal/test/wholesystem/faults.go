@@ -8,8 +8,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/lab/apps"
 	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/bubble"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // fault begins something that lasts until heal is called. Faults may exceed f: only liars count against safety.

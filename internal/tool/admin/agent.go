@@ -14,8 +14,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/session"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // requestOverhead is the length of what a key signs for a request to the cluster keyspace, without
@@ -122,7 +122,7 @@ func (c *Conn) awaitCommand(ctx context.Context, members []route.Node, p *direct
 		case s.Head.LastCommand != p.Previous:
 			return s, nil
 		case ctx.Err() != nil:
-			return nil, &advice.Error{Outcome: pbft.OutcomeUnknown, Err: ctx.Err(), Cause: "the directory does not show the proposal yet"}
+			return nil, &advice.Error{Outcome: session.OutcomeUnknown, Err: ctx.Err(), Cause: "the directory does not show the proposal yet"}
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 const (

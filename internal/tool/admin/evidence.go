@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Roster is a configuration of a group, with the ID of the node in each seat.
@@ -77,15 +77,15 @@ func (c *Conn) History(ctx context.Context, group uint64) History {
 }
 
 // NewRoster returns a roster with the given node in each seat.
-func NewRoster(cfg *pbft.Config, nodes []int) Roster {
+func NewRoster(cfg *message.Config, nodes []int) Roster {
 	return Roster{&directory.Epoch{Config: cfg}, nodes}
 }
 
 // Signers returns the seats whose keys are enough to forge an item: that of the accused, and for a
 // diverged checkpoint those of the certificate.
-func Signers(e *pbft.Evidence) []int {
+func Signers(e *message.Evidence) []int {
 	seats := []int{e.Culprit}
-	if e.Charge == pbft.ChargeDiverged {
+	if e.Charge == message.ChargeDiverged {
 		for _, f := range e.Frames[1:] {
 			seats = append(seats, int(f.Author))
 		}
@@ -120,7 +120,7 @@ func (c *Conn) Evidence(ctx context.Context, g *directory.Group, probes []client
 const (
 	bundleMagic = "tagma evidence bundle 1\n"
 	// MaxEvidenceFile bounds an exported item together with the proof of its group's members.
-	MaxEvidenceFile = pbft.MaxEvidence + 64<<20
+	MaxEvidenceFile = message.MaxEvidence + 64<<20
 )
 
 // bundle is an item with what leads from the genesis to the keys that signed it.
@@ -133,12 +133,12 @@ type bundle struct {
 func (b *bundle) Code(c *codec.Coder) {
 	b.directory.Code(c)
 	b.closings.Code(c)
-	c.Bytes(&b.item, pbft.MaxEvidence)
+	c.Bytes(&b.item, message.MaxEvidence)
 }
 
 // ExportEvidence returns the file for an item. Where the first release would read it
 // correctly, it is the bare item.
-func (c *Conn) ExportEvidence(r Roster, e *pbft.Evidence) []byte {
+func (c *Conn) ExportEvidence(r Roster, e *message.Evidence) []byte {
 	if r.Config.Group == 0 && r.Node(e.Culprit) == e.Culprit && r.Config.Epoch == c.Group(0).Config().Epoch {
 		return e.Encode()
 	}
@@ -166,7 +166,7 @@ var errUnknownSigner = errors.New("a key that signed its certificate is not a no
 	"the file is forged with retired keys, or `tagma status` must update the directory")
 
 // CheckSigners returns ErrSignerRetired or nil for an item that verifies.
-func CheckSigners(known *directory.Copy, r Roster, e *pbft.Evidence) error {
+func CheckSigners(known *directory.Copy, r Roster, e *message.Evidence) error {
 	then := r.Config.At(e.Frames[0].Epoch)
 	if slices.ContainsFunc(Signers(e), func(seat int) bool { return known.Key(then.Members[seat]).Retired }) {
 		return ErrSignerRetired
@@ -177,12 +177,12 @@ func CheckSigners(known *directory.Copy, r Roster, e *pbft.Evidence) error {
 // OpenEvidence decodes a file and verifies the members that it names, but not the item.
 // known is what the reader has recorded of the cluster. With ErrKeyRetired, it also
 // returns the item and the members of that time.
-func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (*pbft.Evidence, Roster, error) {
+func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (*message.Evidence, Roster, error) {
 	b := bundle{item: file}
 	if IsBundle(file) && codec.Decode(file[len(bundleMagic):], &b) != nil {
 		return nil, Roster{}, errNotEvidence
 	}
-	e, err := pbft.DecodeEvidence(b.item)
+	e, err := message.DecodeEvidence(b.item)
 	if err != nil {
 		return nil, Roster{}, errNotEvidence
 	}
@@ -229,7 +229,7 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 }
 
 // bareRoster returns the members of group 0 by which to judge an item that is not in a bundle.
-func bareRoster(known *directory.Copy, e *pbft.Evidence) (Roster, error) {
+func bareRoster(known *directory.Copy, e *message.Evidence) (Roster, error) {
 	now, signed := known.Epoch.Config, e.Frames[0].Header
 	if signed.Cluster == now.Cluster && signed.Epoch > now.Epoch {
 		return newRoster(known, known.Epoch), fmt.Errorf("it is from epoch %d, and this directory knows the members only up to epoch %d; "+

@@ -7,14 +7,14 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/allocs"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // No proposal can put control characters on a signer's terminal.
@@ -41,13 +41,13 @@ func FuzzProposalFile(f *testing.F) {
 // No file can make up the members against which its item is verified.
 func FuzzEvidenceFile(f *testing.F) {
 	key := auth.NewSigner(ed25519.NewKeyFromSeed(make([]byte, 32))).Public()
-	g := &client.Genesis{Format: 1, Protocol: 2, Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(pbft.Defaults()),
+	g := &client.Genesis{Format: 1, Protocol: 2, Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(message.Defaults()),
 		Nodes: []client.GenesisNode{{Key: key.String(), Address: "127.0.0.1:1"}}}
 	known, err := files.FirstDirectory(g, nil)
 	if err != nil {
 		f.Fatal(err)
 	}
-	item := pbft.Junk(0, wire.Encode(wire.Header{Kind: 1}, nil)).Encode()
+	item := message.Junk(0, wire.Encode(wire.Header{Kind: 1}, nil)).Encode()
 	f.Add(item)
 	f.Add(append([]byte(bundleMagic), codec.Encode(&bundle{item: item})...))
 	f.Fuzz(func(t *testing.T, file []byte) {

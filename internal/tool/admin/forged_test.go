@@ -6,15 +6,15 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 func genesisOfFour() *client.Genesis {
-	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(pbft.Defaults())}
+	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(message.Defaults())}
 	for id, address := range []string{"a:1", "b:1", "c:1", "d:1"} {
 		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: directorytest.Signer(id).Public().String(), Address: address})
 	}
@@ -46,7 +46,7 @@ func TestEvidenceOutlastsANewOrderOfSeats(t *testing.T) {
 		group.Replace(x.replaced, directorytest.Signer(99))
 		group.Swap(1, 2)
 		known.Epoch = group.Epoch
-		item := &pbft.Evidence{Charge: pbft.ChargeDiverged, Culprit: 1, Frames: []*wire.Frame{frame(1), frame(x.signer)}}
+		item := &message.Evidence{Charge: message.ChargeDiverged, Culprit: 1, Frames: []*wire.Frame{frame(1), frame(x.signer)}}
 		if _, r, err := OpenEvidence(g, known, item.Encode()); !errors.Is(err, x.want) || r.Node(1) != 1 || r.Config.Epoch != 0 {
 			t.Errorf("%s: node %d is accused: %v", name, r.Node(1), err)
 		}
@@ -55,14 +55,14 @@ func TestEvidenceOutlastsANewOrderOfSeats(t *testing.T) {
 
 // Retired keys can certify a directory in which a node has a key of their choice, and then convict that key.
 func TestEvidenceCannotInventANodesKey(t *testing.T) {
-	testInventedKey(t, 2, pbft.Junk(2, wire.Encode(wire.Header{Kind: 1, Epoch: 1}, nil)))
+	testInventedKey(t, 2, message.Junk(2, wire.Encode(wire.Header{Kind: 1, Epoch: 1}, nil)))
 }
 
 // Invented keys could also certify a state from which a correct node's checkpoint differs.
 func TestEvidenceCannotInventASignersKey(t *testing.T) {
-	e := &pbft.Evidence{Charge: pbft.ChargeDiverged, Culprit: 2}
+	e := &message.Evidence{Charge: message.ChargeDiverged, Culprit: 2}
 	for _, author := range []uint16{2, 1, 9} {
-		e.Frames = append(e.Frames, wire.Encode(wire.Header{Kind: uint8(pbft.KindCheckpoint), Epoch: 1, Author: author}, nil))
+		e.Frames = append(e.Frames, wire.Encode(wire.Header{Kind: uint8(message.KindCheckpoint), Epoch: 1, Author: author}, nil))
 	}
 	testInventedKey(t, 1, e)
 }
@@ -72,7 +72,7 @@ func TestEvidenceMustAccuseANode(t *testing.T) {
 	g := genesisOfFour()
 	_, known := historyWith(t, g, 2, 50)
 	for culprit, want := range map[int]error{1: nil, 2: errUnlistedKey, 4: nil} { // seat 4 fails verification
-		file := forgedBundle(t, g, 2, pbft.Junk(culprit, wire.Encode(wire.Header{Kind: 1}, nil)))
+		file := forgedBundle(t, g, 2, message.Junk(culprit, wire.Encode(wire.Header{Kind: 1}, nil)))
 		if _, _, err := OpenEvidence(g, known, file); !errors.Is(err, want) {
 			t.Errorf("seat %d of the first epoch: %v", culprit, err)
 		}
@@ -80,7 +80,7 @@ func TestEvidenceMustAccuseANode(t *testing.T) {
 }
 
 // testInventedKey opens an item against node 2 in a history that has given a seat to another key.
-func testInventedKey(t *testing.T, seat int, item *pbft.Evidence) {
+func testInventedKey(t *testing.T, seat int, item *message.Evidence) {
 	g := genesisOfFour()
 	file := forgedBundle(t, g, seat, item)
 	for key, believed := range map[int]bool{0: true, 99: true, 50: false} { // that the reader knows to have taken that seat; 0: none
@@ -106,7 +106,7 @@ func historyWith(t *testing.T, g *client.Genesis, seat, key int) (*directorytest
 }
 
 // forgedBundle returns a file whose directory was founded after key 99 had taken a seat.
-func forgedBundle(t *testing.T, g *client.Genesis, seat int, item *pbft.Evidence) []byte {
+func forgedBundle(t *testing.T, g *client.Genesis, seat int, item *message.Evidence) []byte {
 	founding, err := files.Founding(g)
 	if err != nil {
 		t.Fatal(err)

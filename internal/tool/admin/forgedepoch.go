@@ -5,9 +5,9 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // A signature does not cover the members of its epoch. Under other members, another primary or another first
@@ -22,23 +22,23 @@ var errForgeableEpoch = errors.New("the message is invalid only under the histor
 	"give --dir the public files that `tagma evidence export` saved with it")
 
 // restsOnMembers reports whether an item accuses a message that could be valid in another history.
-func restsOnMembers(e *pbft.Evidence) bool {
-	return e.Charge == pbft.ChargeInvalid || e.Charge == pbft.ChargeNewView || e.Charge == pbft.ChargeBatch
+func restsOnMembers(e *message.Evidence) bool {
+	return e.Charge == message.ChargeInvalid || e.Charge == message.ChargeNewView || e.Charge == message.ChargeBatch
 }
 
 // restsOnFirstState reports whether an item has a view-change without a stable certificate,
 // which stands for the first state of its epoch.
-func restsOnFirstState(e *pbft.Evidence) bool {
+func restsOnFirstState(e *message.Evidence) bool {
 	return slices.ContainsFunc(e.Frames, func(f *wire.Frame) bool {
 		r := wire.NewReader(f.Body)
 		_, signatures := r.U64(), r.U16() // read by hand, because the rest may not decode
-		return pbft.Kind(f.Kind) == pbft.KindViewChange && signatures == 0
+		return message.Kind(f.Kind) == message.KindViewChange && signatures == 0
 	})
 }
 
 // provenEpoch reports whether retired keys cannot have forged what an item needs of its epoch. file is
 // the directory that came with the item, and history is that of the item's group according to the same file.
-func provenEpoch(known, file *directory.Copy, history *directory.Epoch, e *pbft.Evidence) bool {
+func provenEpoch(known, file *directory.Copy, history *directory.Epoch, e *message.Evidence) bool {
 	if extends(known, file) {
 		known = file
 	}
@@ -62,7 +62,7 @@ func provenEpoch(known, file *directory.Copy, history *directory.Epoch, e *pbft.
 }
 
 // lastRecordedEpoch returns the last epoch of a chain whose members have a digest that the directory records, or 0.
-func lastRecordedEpoch(g *directory.Group, chain []*pbft.Closing) uint64 {
+func lastRecordedEpoch(g *directory.Group, chain []*message.Closing) uint64 {
 	now := g.Seats.Members
 	for age, digest := range []wire.Digest{now.Digest(), now.Previous} {
 		if epoch := now.Epoch - uint64(age); 0 < epoch && epoch <= uint64(len(chain)) && sha256.Sum256(chain[epoch-1].Next) == digest {
@@ -72,12 +72,12 @@ func lastRecordedEpoch(g *directory.Group, chain []*pbft.Closing) uint64 {
 	return 0
 }
 
-func sameEpoch(a, b *pbft.Config) bool {
+func sameEpoch(a, b *message.Config) bool {
 	return a != nil && a.Epoch == b.Epoch && a.Offset == b.Offset && a.Base == b.Base && slices.Equal(a.Members, b.Members)
 }
 
 // couldBeClosedByForgers reports whether f liars would reach a quorum with those keys of an epoch that no node has now.
-func couldBeClosedByForgers(known *directory.Copy, epoch *pbft.Config) bool {
+func couldBeClosedByForgers(known *directory.Copy, epoch *message.Config) bool {
 	forgers := epoch.Size().F()
 	for _, key := range epoch.Members {
 		if use := known.Key(key); use.Retired || use.Role != directory.NodeKey {

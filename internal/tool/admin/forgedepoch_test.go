@@ -6,20 +6,20 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // The file's history of group 0 gives seat 3 to key 99. Node 2 has its true key in it, and has signed nothing else.
 func TestInvalidMessageIsNoProofInAnotherHistory(t *testing.T) {
 	g := genesisOfFour()
-	for _, charge := range []pbft.Charge{pbft.ChargeInvalid, pbft.ChargeNewView, pbft.ChargeBatch} {
-		frame := wire.Encode(wire.Header{Kind: uint8(pbft.KindCheckpoint), Epoch: 1, Author: 2}, nil)
-		item := &pbft.Evidence{Charge: charge, Culprit: 2, Frames: []*wire.Frame{frame}}
-		if charge == pbft.ChargeBatch {
+	for _, charge := range []message.Charge{message.ChargeInvalid, message.ChargeNewView, message.ChargeBatch} {
+		frame := wire.Encode(wire.Header{Kind: uint8(message.KindCheckpoint), Epoch: 1, Author: 2}, nil)
+		item := &message.Evidence{Charge: charge, Culprit: 2, Frames: []*wire.Frame{frame}}
+		if charge == message.ChargeBatch {
 			item.Frames = append(item.Frames, frame)
 		}
 		for key, want := range map[int]error{0: nil, 99: nil, 50: errForgeableEpoch} { // that the reader knows in that seat; 0: it is behind
@@ -69,12 +69,12 @@ func secondGroupAfter(known *directory.Copy, keys ...int) *directorytest.Group {
 // Keys 0, 1 and 2 are retired, and nodes 0, 1 and 2 have keys 50, 51 and 52. Node 3 is accused.
 func TestInvalidMessageInAnotherGroupIsProvenUnlessItsEpochCouldBeForged(t *testing.T) {
 	truth := []int{50, 51, 52}
-	const vote, viewChange = pbft.KindPrepare, pbft.KindViewChange
+	const vote, viewChange = message.KindPrepare, message.KindViewChange
 	for name, c := range map[string]struct {
 		retired, recorded int   // keys; the epoch in the reader's directory
 		history           []int // in the file
 		epoch             uint64
-		kind              pbft.Kind
+		kind              message.Kind
 		signatures        uint16 // of a view-change's stable certificate
 		want              error
 	}{
@@ -99,7 +99,7 @@ func TestInvalidMessageInAnotherGroupIsProvenUnlessItsEpochCouldBeForged(t *test
 		body.U64(1)
 		body.U16(c.signatures)
 		frame := wire.Encode(wire.Header{Kind: uint8(c.kind), Group: 1, Epoch: c.epoch, Author: 3}, body.B)
-		item := &pbft.Evidence{Charge: pbft.ChargeInvalid, Culprit: 3, Frames: []*wire.Frame{frame}}
+		item := &message.Evidence{Charge: message.ChargeInvalid, Culprit: 3, Frames: []*wire.Frame{frame}}
 		file := codec.Encode(&bundle{*known.Export(), directory.Closings{List: secondGroupAfter(known, c.history...).Epoch.Chain}, item.Encode()})
 		if _, r, err := OpenEvidence(genesisOfFour(), known, append([]byte(bundleMagic), file...)); !errors.Is(err, c.want) || r.Config.Epoch != c.epoch {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
@@ -109,11 +109,11 @@ func TestInvalidMessageInAnotherGroupIsProvenUnlessItsEpochCouldBeForged(t *test
 
 func TestEpochNeedsTheOriginThatTheReaderKnows(t *testing.T) {
 	known := withSecondGroup(t, 0)
-	item := &pbft.Evidence{Frames: []*wire.Frame{{}}}
-	for name, change := range map[string]func(*pbft.Config){
-		"other seats":   func(c *pbft.Config) { slices.Reverse(c.Members) },
-		"another state": func(c *pbft.Config) { c.Base.Seq++ },
-		"another group": func(c *pbft.Config) { c.Group++ },
+	item := &message.Evidence{Frames: []*wire.Frame{{}}}
+	for name, change := range map[string]func(*message.Config){
+		"other seats":   func(c *message.Config) { slices.Reverse(c.Members) },
+		"another state": func(c *message.Config) { c.Base.Seq++ },
+		"another group": func(c *message.Config) { c.Group++ },
 	} {
 		history := secondGroupAfter(known).Epoch
 		if change(history.Config); provenEpoch(known, known, history, item) {

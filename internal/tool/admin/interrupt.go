@@ -6,7 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // Interrupted returns an error if ctx was cancelled, as opposed to timed out. Queries
@@ -18,5 +18,5 @@ func Interrupted(ctx context.Context) error {
 	if outcome.Sent(ctx) {
 		return advice.Wrap(ctx.Err(), checkFirst, "interrupted")
 	}
-	return &advice.Error{Outcome: pbft.OutcomeNotDone, Cause: "interrupted; the cluster was not changed", Err: ctx.Err()}
+	return &advice.Error{Outcome: session.OutcomeNotDone, Cause: "interrupted; the cluster was not changed", Err: ctx.Err()}
 }

@@ -7,14 +7,14 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // Relay is a node that passes a probe on to the members of some groups.
@@ -80,7 +80,7 @@ func newRelayedProbe(cluster wire.Digest, signer auth.Signer, wanted map[auth.Pu
 // every member signs a refusal, whatever its epoch and even if it has stopped its replica.
 func (p *relayedProbe) packets(r Relay) (frames [][]byte) {
 	nonce := rand.Uint64()
-	probe := (&pbft.Probe{Nonce: nonce}).Frame(&pbft.Config{Cluster: p.cluster, Group: math.MaxInt64})
+	probe := (&message.Probe{Nonce: nonce}).Frame(&message.Config{Cluster: p.cluster, Group: math.MaxInt64})
 	p.questions[probe.Digest()] = true
 	forward := control.NewForward(p.signer, r.Key, probe)
 	for _, group := range r.Groups {

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func TestRelayCannotFakeASignOfLife(t *testing.T) {

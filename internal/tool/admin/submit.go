@@ -7,15 +7,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // ProposalLifetime is how long a proposal in a file can collect signatures, unless its author chooses.
@@ -98,7 +97,7 @@ func (c *Conn) settle(ctx context.Context, before *directory.Snapshot, p *direct
 const checkFirst = "check with `tagma events` or `tagma status` before you repeat the command"
 
 func undecided(err error, cause string) error {
-	return &advice.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: cause, Next: checkFirst}
+	return &advice.Error{Outcome: client.OutcomeUnknown, Err: err, Cause: cause, Next: checkFirst}
 }
 
 // refusal returns the error for the refusal in a group's result, which may be empty.

@@ -10,11 +10,12 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/catalog"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
 	"github.com/tagma-db/tagma/internal/tool/moment"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 const errNoData = forbidden("the keys of operators and nodes cannot read data; to browse keys, start the console with a client directory")
@@ -33,7 +34,7 @@ type reader struct {
 func addressOf(r *http.Request, v viewer) (address, error) {
 	a := address{cmp.Or(r.FormValue("keyspace"), v.Keyspace), r.FormValue("table")}
 	switch {
-	case len(a.Keyspace) > pbft.MaxKeyspace || a.Keyspace == string(pbft.ClusterKeyspace):
+	case len(a.Keyspace) > message.MaxKeyspace || a.Keyspace == string(pbft.ClusterKeyspace):
 		return a, badRequest("that is not a valid keyspace name")
 	case v.Login && a.Keyspace != v.Keyspace: // elsewhere the same name is another user
 		return a, forbidden(fmt.Sprintf("users belong to a keyspace, so this login opens only %q", v.Keyspace))

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/health"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // destructive matches the commands that stop a node or cannot be undone.

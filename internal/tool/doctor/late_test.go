@@ -10,12 +10,12 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // copyLate copies bytes after a delay, and then closes the receiver.
@@ -82,7 +82,7 @@ func surveyBehindASlowLink(t *testing.T, version int, reason string) {
 	g := testcluster.Genesis(4)
 	g.Protocol, g.Settings = version, map[string]string{"view-timeout": "30s"}
 	c := testcluster.Create(t, g)
-	delay := time.Duration(pbft.Defaults().TimeBound+100) * time.Millisecond
+	delay := time.Duration(message.Defaults().TimeBound+100) * time.Millisecond
 	addresses := [2]map[int]string{{3: delayingProxy(t, g.Nodes[3].Address, delay, 0)}, {}} // for the others, and for node 3
 	for id := range 3 {
 		addresses[1][id] = delayingProxy(t, g.Nodes[id].Address, 0, delay)

@@ -16,7 +16,6 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // The bounds of the pause before a write is repeated.
@@ -113,7 +112,7 @@ func (w *Writer) persist(ctx context.Context, changes []store.Change) error {
 		case <-time.After(pause/2 + rand.N(pause/2)):
 		case <-ctx.Done():
 			cause, _ := advice.Split(err)
-			return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: fmt.Sprintf("a write was not acknowledged within --timeout (%s)", cause), Next: "run `tagma status`", Err: ctx.Err()}
+			return &advice.Error{Outcome: client.OutcomeUnknown, Cause: fmt.Sprintf("a write was not acknowledged within --timeout (%s)", cause), Next: "run `tagma status`", Err: ctx.Err()}
 		}
 	}
 }

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // ClusterID is the identity of a genesis in hexadecimal digits.

@@ -14,13 +14,13 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // Limits and defaults of a new cluster.
@@ -47,7 +47,7 @@ type Options struct {
 // Plan makes a genesis without keys for the given members and one client.
 func Plan(name string, demo bool, members []string) (*client.Genesis, error) {
 	g := &client.Genesis{Format: client.GenesisFormat, Name: name, Created: time.Now().UTC().Format(time.RFC3339),
-		Demo: demo, Clients: make([]string, 1), Operators: make([]string, 1), Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(pbft.Defaults())}
+		Demo: demo, Clients: make([]string, 1), Operators: make([]string, 1), Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(message.Defaults())}
 	for id, member := range members {
 		address, zone, _ := strings.Cut(member, "@")
 		host, port, err := net.SplitHostPort(address)

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/shell"
@@ -25,7 +25,6 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/hostcmd"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // NewNode gives n a new key, and arranges for its directory to be created. With the
@@ -179,7 +178,7 @@ func (c *Change) replaceDirectly(ctx context.Context, x *directory.ReplaceNode) 
 		if awaitMember(changing, c.conn, 0, x.With.Node) == nil {
 			return c.finish(ctx, x)
 		}
-		err = &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: err.Error(), Err: err}
+		err = &advice.Error{Outcome: client.OutcomeUnknown, Cause: err.Error(), Err: err}
 	}
 	if err != nil {
 		return notSubmitted(c.Report.Dirs, err)

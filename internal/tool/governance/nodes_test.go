@@ -7,11 +7,10 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/hostcmd"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // checkedSuccessor replaces one of two nodes, of which the second is at the address other.
@@ -46,9 +45,9 @@ func TestSuccessor(t *testing.T) {
 
 // While it is open whether the group takes a key in, nobody is told to delete it.
 func TestKeyOfAnOpenChangeIsKept(t *testing.T) {
-	for _, outcome := range []pbft.Outcome{pbft.OutcomeNotDone, pbft.OutcomeUnknown} {
+	for _, outcome := range []client.Outcome{client.OutcomeNotDone, client.OutcomeUnknown} {
 		cause, next := advice.Split(notSubmitted([]string{"new"}, &client.Error{Outcome: outcome, Cause: "why"}))
-		open := outcome == pbft.OutcomeUnknown
+		open := outcome == client.OutcomeUnknown
 		if strings.Contains(next, "delete") == open || strings.Contains(cause, "not known") != open {
 			t.Errorf("unknown %v: %s; %s", open, cause, next)
 		}

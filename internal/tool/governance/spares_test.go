@@ -7,13 +7,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/founding"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestOnlyNewKeysBesideKeptOnesAreSpares(t *testing.T) {
@@ -57,7 +57,7 @@ func TestTwoKeysOfTheOnlyClientNeedTheOldGenesis(t *testing.T) {
 	g, spare := *old, directorytest.Signer(1).Public()
 	g.Clients = []string{spare.String(), old.Clients[0]}
 	g.Identities = map[string]files.GenesisIdentity{g.Clients[0]: {Name: "web"}, g.Clients[1]: {Name: "web"}}
-	g.Recover(old.ID(), pbft.Checkpoint{Seq: 1})
+	g.Recover(old.ID(), message.Checkpoint{Seq: 1})
 	f, err := files.Founding(&g)
 	if err != nil {
 		t.Fatal(err)

@@ -11,10 +11,9 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 )
 
 const (
@@ -66,7 +65,7 @@ func incomplete(ctx context.Context, next, remaining string) error {
 	if admin.Interrupted(ctx) != nil {
 		remaining = "the wait for it was interrupted"
 	}
-	return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "the command was accepted and may still take effect, but " + remaining, Next: next}
+	return &advice.Error{Outcome: client.OutcomeUnknown, Cause: "the command was accepted and may still take effect, but " + remaining, Next: next}
 }
 
 // awaitMember waits until a group has certified a configuration with a member.

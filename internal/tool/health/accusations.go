@@ -6,14 +6,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // Why an item with valid signatures is no proof.
@@ -83,8 +83,8 @@ func weighOne(s *directory.Snapshot, claims map[int]control.Accusation, history 
 		a := claims[holder]
 		seats := slices.Repeat([]int{-1}, a.Seat+1)
 		seats[a.Seat] = a.Node
-		item := Exhibit{Exhibit: client.Exhibit{EvidenceRef: pbft.EvidenceRef{ID: a.ID, Charge: a.Charge, Culprit: a.Seat}},
-			Roster: admin.NewRoster(&pbft.Config{Group: a.Group}, seats), Keepers: []int{holder}, Doubt: notShown}
+		item := Exhibit{Exhibit: client.Exhibit{EvidenceRef: message.EvidenceRef{ID: a.ID, Charge: a.Charge, Culprit: a.Seat}},
+			Roster: admin.NewRoster(&message.Config{Group: a.Group}, seats), Keepers: []int{holder}, Doubt: notShown}
 		if at := history(a.Group); at == nil {
 			several, x.attested = len(vouching) >= quorum.Size(s.Head.GroupSize).Weak(), x.attested || shareAGroup(s, vouching)
 		} else {
@@ -94,8 +94,8 @@ func weighOne(s *directory.Snapshot, claims map[int]control.Accusation, history 
 			}
 			size := max(then.Config.Size(), s.Group(a.Group).Seats.Size()) // a group that has grown tolerates more liars than it did
 			x.attested = x.attested || then.Count(vouching) >= size.Weak()
-			if e, err := pbft.DecodeEvidence(a.Proof); err == nil && e.Ref() == item.EvidenceRef && e.Frames[0].Epoch == a.Epoch &&
-				pbft.NewOpener(then.Config, auth.Ed25519{}).Verify(e) == nil {
+			if e, err := message.DecodeEvidence(a.Proof); err == nil && e.Ref() == item.EvidenceRef && e.Frames[0].Epoch == a.Epoch &&
+				message.NewOpener(then.Config, auth.Ed25519{}).Verify(e) == nil {
 				item.Item, item.Roster, item.Doubt = e, then, doubt(s, then, e)
 			}
 		}
@@ -125,7 +125,7 @@ func shareAGroup(s *directory.Snapshot, ids []int) bool {
 }
 
 // doubt returns why an item whose signatures are valid is no proof, or "".
-func doubt(s *directory.Snapshot, then admin.Roster, e *pbft.Evidence) string {
+func doubt(s *directory.Snapshot, then admin.Roster, e *message.Evidence) string {
 	for _, seat := range admin.Signers(e) {
 		if n := s.Node(then.Node(seat)); n == nil || n.Key != then.Config.Members[seat] || n.Destroyed() || n.State == directory.Removed {
 			return keyRetired

@@ -5,24 +5,24 @@ import (
 	"math"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // equivocation returns an item against seat 2 of group 0, which a key has signed.
-func equivocation(cluster wire.Digest, key int) *pbft.Evidence {
-	e := &pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: 2}
+func equivocation(cluster wire.Digest, key int) *message.Evidence {
+	e := &message.Evidence{Charge: message.ChargeEquivocation, Culprit: 2}
 	for batch := range byte(2) {
 		var vote wire.Writer
 		vote.U64(1)
 		vote.U64(5)
 		vote.Raw(append([]byte{batch + 1}, make([]byte, 31)...))
-		e.Frames = append(e.Frames, wire.EncodeSigned(wire.Header{Kind: uint8(pbft.KindPrepare), Cluster: cluster, Author: 2}, vote.B, directorytest.Signer(key).Sign))
+		e.Frames = append(e.Frames, wire.EncodeSigned(wire.Header{Kind: uint8(message.KindPrepare), Cluster: cluster, Author: 2}, vote.B, directorytest.Signer(key).Sign))
 	}
 	if a, b := e.Frames[0].Digest(), e.Frames[1].Digest(); string(a[:]) > string(b[:]) {
 		e.Frames[0], e.Frames[1] = e.Frames[1], e.Frames[0]
@@ -114,17 +114,17 @@ func TestLiarsCannotAttest(t *testing.T) {
 	} {
 		s, answers := twoGroups(), map[int]control.Accusations{}
 		if c.convicted {
-			s = directorytest.Convicted(s, c.holders[0], pbft.ChargeEquivocation, 2)
+			s = directorytest.Convicted(s, c.holders[0], message.ChargeEquivocation, 2)
 		}
 		for _, id := range c.holders {
-			answers[id] = control.Accusations{List: []control.Accusation{{Node: 2, Seat: 2, Group: c.group, Charge: pbft.ChargeEquivocation, Time: math.MaxInt64, Version: math.MaxUint64}}}
+			answers[id] = control.Accusations{List: []control.Accusation{{Node: 2, Seat: 2, Group: c.group, Charge: message.ChargeEquivocation, Time: math.MaxInt64, Version: math.MaxUint64}}}
 		}
 		liars, got := liarsOf(s, removalsNow(s), weigh(s, answers, func(uint64) admin.History {
 			if c.then == nil {
 				return nil
 			}
 			return func(uint64) (admin.Roster, bool) {
-				return admin.NewRoster(&pbft.Config{Members: make([]auth.PublicKey, len(c.then))}, c.then), true
+				return admin.NewRoster(&message.Config{Members: make([]auth.PublicKey, len(c.then))}, c.then), true
 			}
 		})), ""
 		for _, l := range liars {

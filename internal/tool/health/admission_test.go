@@ -3,7 +3,7 @@ package health
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // An operator who reads "no quorum" may begin a recovery.

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // Cause is what decisions need to know of a Replica's Reason, which is only for people.
@@ -47,7 +47,7 @@ func causeOfFailure(failure string) Cause {
 	return OtherCause
 }
 
-// readState reads a pbft.Report.State that is not empty. Released nodes send these texts.
+// readState reads a message.Report.State that is not empty. Released nodes send these texts.
 func readState(state string) (verdict string, _ Cause, reason string) {
 	begins := func(prefix string) bool { return strings.HasPrefix(state, prefix) }
 	reason = OneLine(strings.TrimPrefix(state, downPrefix))

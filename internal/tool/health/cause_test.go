@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // reporting returns a replica that says something of itself.

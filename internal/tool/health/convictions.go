@@ -13,8 +13,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Conviction is a record of the directory.
@@ -98,7 +98,7 @@ func convictedLiar(s *directory.Snapshot, removals *planner.Removals, zones zone
 		l.Advice = step.String()
 	}
 	l.Advice = "isolate its host; " + l.Advice
-	if x.Charge == pbft.ChargeDiverged {
+	if x.Charge == message.ChargeDiverged {
 		l.Advice += "; if it only ran another program than the others, see " + control.DivergenceSteps
 	}
 	return l
@@ -130,8 +130,8 @@ func (all *Evidence) addConvictions(ctx context.Context, conn *admin.Conn, s *di
 	for i, x := range convictions {
 		p := cmp.Or(proofs[i], all.findProof(x))
 		if p == nil {
-			all.Items = append(all.Items, Exhibit{Exhibit: client.Exhibit{EvidenceRef: pbft.EvidenceRef{ID: x.Proof, Charge: x.Charge}},
-				Roster: admin.NewRoster(&pbft.Config{Group: x.Group}, []int{x.Node}), Conviction: x})
+			all.Items = append(all.Items, Exhibit{Exhibit: client.Exhibit{EvidenceRef: message.EvidenceRef{ID: x.Proof, Charge: x.Charge}},
+				Roster: admin.NewRoster(&message.Config{Group: x.Group}, []int{x.Node}), Conviction: x})
 			continue
 		}
 		item := Exhibit{Exhibit: client.Exhibit{EvidenceRef: p.Evidence.Ref(), Item: p.Evidence}, Roster: conn.ProofRoster(p, x), Conviction: x, proof: p}

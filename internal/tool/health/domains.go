@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // maxDomainLines bounds the fault domains of one kind that an Impact names.

@@ -16,9 +16,9 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // Exhibit is an item of evidence, with the members to which its seats refer. A witnessed one
@@ -87,7 +87,7 @@ func groupEvidence(ctx context.Context, conn *admin.Conn, g *directory.Group, ti
 func (e *Evidence) add(exhibits []client.Exhibit, roster admin.Roster) {
 	for _, x := range exhibits {
 		switch {
-		case x.Item == nil && x.Charge == pbft.ChargeBatch:
+		case x.Item == nil && x.Charge == message.ChargeBatch:
 			e.Items = append(e.Items, Exhibit{Exhibit: x, Roster: roster, Doubt: notShown})
 		case x.Item == nil && x.Charge.Signed():
 			e.Withheld++
@@ -101,7 +101,7 @@ func (e *Evidence) add(exhibits []client.Exhibit, roster admin.Roster) {
 type PublicRecord interface {
 	Genesis() *client.Genesis
 	SaveHistory(dir string) error
-	ExportEvidence(admin.Roster, *pbft.Evidence) []byte
+	ExportEvidence(admin.Roster, *message.Evidence) []byte
 }
 
 // Save writes one item to a file.

@@ -11,17 +11,17 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/failpoint"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // youngCluster has no history.
 type youngCluster struct{}
 
-func (youngCluster) Genesis() *client.Genesis                           { return &client.Genesis{} }
-func (youngCluster) SaveHistory(string) error                           { return nil }
-func (youngCluster) ExportEvidence(admin.Roster, *pbft.Evidence) []byte { return []byte("item") }
+func (youngCluster) Genesis() *client.Genesis                              { return &client.Genesis{} }
+func (youngCluster) SaveHistory(string) error                              { return nil }
+func (youngCluster) ExportEvidence(admin.Roster, *message.Evidence) []byte { return []byte("item") }
 
 func TestExportIsCompleteOrAbsent(t *testing.T) {
 	items := make([]Exhibit, 2)

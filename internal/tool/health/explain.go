@@ -10,15 +10,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // ExhibitText is an item of evidence in words and numbers. Every text in it is made
@@ -140,7 +140,7 @@ func (x *Exhibit) Summary() ExhibitText {
 		Message: "-", Group: x.Roster.Config.Group}
 	if x.Item != nil {
 		view, seq := x.Item.Place()
-		t.Message, t.View, t.Seq = pbft.Kind(x.Item.Frames[0].Kind).String(), uint64(view), uint64(seq)
+		t.Message, t.View, t.Seq = message.Kind(x.Item.Frames[0].Kind).String(), uint64(view), uint64(seq)
 	}
 	t.Seen, t.Problem, t.Conviction = x.holders(), x.Doubt, describeConviction(x.Conviction)
 	if x.Charge.Signed() {
@@ -150,31 +150,31 @@ func (x *Exhibit) Summary() ExhibitText {
 }
 
 // reasons is why an item convicts.
-func reasons(r admin.Roster, e *pbft.Evidence) []string {
+func reasons(r admin.Roster, e *message.Evidence) []string {
 	f, accused := e.Frames[0], r.Node(e.Culprit)
-	kind, q := pbft.Kind(f.Kind), r.Config.Size().Quorum()
+	kind, q := message.Kind(f.Kind), r.Config.Size().Quorum()
 	onlyKey := fmt.Sprintf("Only the holder of replica %d's private key can have signed this.", accused)
 	switch e.Charge {
-	case pbft.ChargeEquivocation:
+	case message.ChargeEquivocation:
 		once := "for a view and slot"
 		switch kind {
-		case pbft.KindCheckpoint:
+		case message.KindCheckpoint:
 			once = "for a slot"
-		case pbft.KindViewChange, pbft.KindNewView:
+		case message.KindViewChange, message.KindNewView:
 			once = "for a view"
 		}
 		return []string{fmt.Sprintf("Replica %d signed two different %ss %s.", accused, kind, once),
 			"A correct replica signs one, and after a restart sends that one again unchanged.", onlyKey}
-	case pbft.ChargeDiverged:
+	case message.ChargeDiverged:
 		return []string{fmt.Sprintf("Replica %d signed a state that %d others, a quorum, contradict for the same slot.", accused, q),
 			"Most replicas in a quorum are correct, and correct replicas have the same state after each slot.", onlyKey}
-	case pbft.ChargeInvalid:
+	case message.ChargeInvalid:
 		return []string{fmt.Sprintf("Replica %d signed a %s whose body, or a certificate in it, is invalid.", accused, kind),
 			"A correct replica verifies every signature that it includes, and sends only messages that its role allows.", onlyKey}
-	case pbft.ChargeNewView:
+	case message.ChargeNewView:
 		return []string{fmt.Sprintf("Replica %d signed a new-view that does not follow from the view-changes that it names.", accused),
 			fmt.Sprintf("A correct primary cites its own view-change and %d others for that view, and derives its proposals from them.", q-1), onlyKey}
-	case pbft.ChargeBatch:
+	case message.ChargeBatch:
 		return []string{fmt.Sprintf("Replica %d proposed a batch that no correct replica prepares:", accused),
 			"it contains an invalid message or exceeds the batch size limit.", onlyKey}
 	}
@@ -185,12 +185,12 @@ func reasons(r admin.Roster, e *pbft.Evidence) []string {
 // maxFrameTexts is how many messages of an item are described.
 const maxFrameTexts = 16
 
-func frames(r admin.Roster, e *pbft.Evidence) (out []FrameText) {
+func frames(r admin.Roster, e *message.Evidence) (out []FrameText) {
 	for _, f := range e.Frames[:min(len(e.Frames), maxFrameTexts)] {
-		one := pbft.Evidence{Frames: []*wire.Frame{f}}
+		one := message.Evidence{Frames: []*wire.Frame{f}}
 		view, seq := one.Place()
 		d := f.Digest()
-		t := FrameText{Message: pbft.Kind(f.Kind).String(), Author: r.Node(int(f.Author)), View: uint64(view), Seq: uint64(seq),
+		t := FrameText{Message: message.Kind(f.Kind).String(), Author: r.Node(int(f.Author)), View: uint64(view), Seq: uint64(seq),
 			Says: says(r.Config, f), Digest: hex.EncodeToString(d[:]), Bytes: len(f.Raw())}
 		out = append(out, t)
 	}
@@ -203,8 +203,8 @@ func signedTime(millis int64) string {
 }
 
 // says is what a message says, as far as it decodes.
-func says(cfg *pbft.Config, f *wire.Frame) string {
-	m, err := pbft.Decode(cfg, f)
+func says(cfg *message.Config, f *wire.Frame) string {
+	m, err := message.Decode(cfg, f)
 	if err != nil {
 		return "does not decode: " + err.Error()
 	}
@@ -251,7 +251,7 @@ func VerifyEvidenceFile(genesis *client.Genesis, known *directory.Copy, name str
 		return t, err
 	}
 	defer func() { _ = f.Close() }() // it was only read
-	r, limit := bufio.NewReader(f), pbft.MaxEvidence
+	r, limit := bufio.NewReader(f), message.MaxEvidence
 	if head, _ := r.Peek(64); admin.IsBundle(head) || admin.IsProof(head) {
 		limit = admin.MaxEvidenceFile
 	}
@@ -274,7 +274,7 @@ func VerifyEvidenceFile(genesis *client.Genesis, known *directory.Copy, name str
 	x := Exhibit{Exhibit: client.Exhibit{EvidenceRef: e.Ref(), Item: e}, Roster: roster}
 	t = x.Summary()
 	t.File = name
-	invalid := pbft.NewOpener(roster.Config, auth.Ed25519{}).Verify(e)
+	invalid := message.NewOpener(roster.Config, auth.Ed25519{}).Verify(e)
 	if doubt == nil && invalid == nil {
 		doubt = admin.CheckSigners(known, roster, e)
 	}

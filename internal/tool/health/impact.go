@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // forecastTime bounds the run of the planner on a model of the cluster.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // How firmly a node is known to have lied.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 )
 
 func groupWithout(n quorum.Size, links ...Link) Group {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Every disk is roomy, so only the sizes of the groups show that no replica fits.
@@ -18,7 +18,7 @@ func TestRemovalIsJudgedWithTheSizesOfTheGroups(t *testing.T) {
 	for id := range c.Nodes {
 		c.Edit(func(d *directory.Directory) { d.SetDisk(id, directory.Disk{Bytes: 1000}) })
 	}
-	s := directorytest.Convicted(c.Snapshot, 1, pbft.ChargeEquivocation, 0)
+	s := directorytest.Convicted(c.Snapshot, 1, message.ChargeEquivocation, 0)
 	for bytes, want := range map[int64]struct{ removal, progress string }{150: {"due", "are taking over"}, 170: {"no spare", "have no room"}} {
 		sizes := Sizes{}
 		for _, g := range s.LiveGroups() {
@@ -41,7 +41,7 @@ func TestRemovalNamesASuccessorThatHasToWait(t *testing.T) {
 			}
 		}
 	}
-	s := directorytest.Convicted(c.Snapshot, 1, pbft.ChargeEquivocation, 0)
+	s := directorytest.Convicted(c.Snapshot, 1, message.ChargeEquivocation, 0)
 	if l := liarsOf(s, removalsNow(s), nil)[0]; l.Removal != "no spare" || !strings.Contains(l.Progress, "keep changing their disk reports") {
 		t.Errorf("the liar is %+v", l)
 	}
@@ -52,7 +52,7 @@ func TestConvictionsShareOneListOfNodes(t *testing.T) {
 	s := model(t, scalesim.Options{Nodes: nodes, GroupSize: 4}).Snapshot
 	allocations := func(convicted ...int) float64 {
 		for _, id := range convicted {
-			s = directorytest.Convicted(s, id, pbft.ChargeEquivocation, s.Nodes[id].Groups[0])
+			s = directorytest.Convicted(s, id, message.ChargeEquivocation, s.Nodes[id].Groups[0])
 		}
 		return testing.AllocsPerRun(1, func() { liarsOf(s, removalsNow(s), nil) })
 	}

@@ -8,15 +8,15 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Node 2 has key 2 in epoch 0, key 50 in epoch 1, and key 51 from epoch 2 on. In epoch 3, only node 1 changes its key.
 func TestRetiredKeyIsToldFromAForgery(t *testing.T) {
-	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(pbft.Defaults())}
+	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(message.Defaults())}
 	for id, address := range []string{"a:1", "b:1", "c:1", "d:1"} {
 		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: directorytest.Signer(id).Public().String(), Address: address})
 	}
@@ -46,13 +46,13 @@ func TestRetiredKeyIsToldFromAForgery(t *testing.T) {
 			group.Replace(seat, directorytest.Signer(50+i))
 		}
 		known.Epoch = group.Epoch
-		item := pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: 2}
+		item := message.Evidence{Charge: message.ChargeEquivocation, Culprit: 2}
 		for batch := range byte(2) {
 			var vote wire.Writer
 			vote.U64(1)
 			vote.U64(5)
 			vote.Raw(append([]byte{batch + 1}, make([]byte, 31)...))
-			header := wire.Header{Kind: uint8(pbft.KindPrepare), Cluster: g.ID(), Epoch: c.epoch, Author: 2}
+			header := wire.Header{Kind: uint8(message.KindPrepare), Cluster: g.ID(), Epoch: c.epoch, Author: 2}
 			item.Frames = append(item.Frames, wire.EncodeSigned(header, vote.B, directorytest.Signer(c.key).Sign))
 		}
 		if a, b := item.Frames[0].Digest(), item.Frames[1].Digest(); string(a[:]) > string(b[:]) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestForecastWarnsOnlyIfTheDataDoesNotFit(t *testing.T) {
@@ -40,7 +40,7 @@ func TestUndoIsSafeToPaste(t *testing.T) {
 		}
 	}
 	c.Edit(func(d *directory.Directory) { d.SetHealth(5, directory.Down) })
-	s := *directorytest.Convicted(c.Snapshot, 6, pbft.ChargeEquivocation, c.Nodes[6].Groups[0])
+	s := *directorytest.Convicted(c.Snapshot, 6, message.ChargeEquivocation, c.Nodes[6].Groups[0])
 	s.Waiting.Moves = []directory.MoveKeyspace{{Keyspace: []byte("a; rm b")}}
 	got := undoOf(&s, []Liar{{Node: 7}})
 	if len(got) != 3 || !slices.Equal(got[:2], []string{"node drain 4 8 --undo", "group resize 4"}) || !strings.HasPrefix(got[2], "keyspace move 'a; rm b' ") {

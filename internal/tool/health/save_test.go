@@ -7,13 +7,13 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/failpoint"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 type fixedRecord struct{ PublicRecord }
 
-func (fixedRecord) ExportEvidence(admin.Roster, *pbft.Evidence) []byte { return []byte("new") }
+func (fixedRecord) ExportEvidence(admin.Roster, *message.Evidence) []byte { return []byte("new") }
 
 func TestEvidenceThatCannotBeSavedLeavesTheOldFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "item")
@@ -23,7 +23,7 @@ func TestEvidenceThatCannotBeSavedLeavesTheOldFile(t *testing.T) {
 	failpoint.OnWrite = func(string) error { return syscall.ENOSPC }
 	defer func() { failpoint.OnWrite = nil }()
 	var x Exhibit
-	x.Item = new(pbft.Evidence)
+	x.Item = new(message.Evidence)
 	failure := x.Save(t.Context(), fixedRecord{}, path)
 	if got, err := os.ReadFile(path); failure == nil || string(got) != "old" {
 		t.Errorf("saving ends with %v, and the file has %q: %v", failure, got, err)

@@ -7,14 +7,14 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestWitnessedItemIsListedWithoutItsContent(t *testing.T) {
 	var e Evidence
-	e.add([]client.Exhibit{{EvidenceRef: pbft.EvidenceRef{Charge: pbft.ChargeEquivocation, Culprit: 2}, Seen: []int{1}},
-		{EvidenceRef: pbft.EvidenceRef{Charge: pbft.ChargeJunk, Culprit: 2}, Seen: []int{0, 1}}}, admin.Roster{Epoch: &directory.Epoch{Config: &pbft.Config{}}})
+	e.add([]client.Exhibit{{EvidenceRef: message.EvidenceRef{Charge: message.ChargeEquivocation, Culprit: 2}, Seen: []int{1}},
+		{EvidenceRef: message.EvidenceRef{Charge: message.ChargeJunk, Culprit: 2}, Seen: []int{0, 1}}}, admin.Roster{Epoch: &directory.Epoch{Config: &message.Config{}}})
 	if e.Withheld != 1 || len(e.Items) != 1 {
 		t.Fatalf("%d items are withheld, and %d are listed", e.Withheld, len(e.Items))
 	}
@@ -30,7 +30,7 @@ func TestWitnessedItemIsListedWithoutItsContent(t *testing.T) {
 // Replicas show an invalid batch only to the keys that may read all data, so its absence is no fault of theirs.
 func TestInvalidBatchIsListedAsUnprovenWithoutItsContent(t *testing.T) {
 	var e Evidence
-	e.add([]client.Exhibit{{EvidenceRef: pbft.EvidenceRef{Charge: pbft.ChargeBatch}, Seen: []int{1, 2}}}, admin.Roster{Epoch: &directory.Epoch{Config: &pbft.Config{}}})
+	e.add([]client.Exhibit{{EvidenceRef: message.EvidenceRef{Charge: message.ChargeBatch}, Seen: []int{1, 2}}}, admin.Roster{Epoch: &directory.Epoch{Config: &message.Config{}}})
 	if e.Withheld != 0 || len(e.Items) != 1 {
 		t.Fatalf("%d items are withheld, and %d are listed", e.Withheld, len(e.Items))
 	}

@@ -10,10 +10,10 @@ import (
 	"unicode"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Verdicts on a replica.
@@ -166,7 +166,7 @@ func (r Replica) LostWAL() bool { return r.Cause == WALLost }
 // else is known here: not what a demo told its nodes, and no replica's word
 // alone convicts another. lied says whose answers were wrong, by replica, here
 // or before; judge adds to it. node gives the ID of the node in a seat.
-func judge(cfg *pbft.Config, node func(seat int) int, answers [][]client.Answer, probes []client.Probe, exhibits []client.Exhibit, lied []bool) Group {
+func judge(cfg *message.Config, node func(seat int) int, answers [][]client.Answer, probes []client.Probe, exhibits []client.Exhibit, lied []bool) Group {
 	n := cfg.Size()
 	g := Group{Group: cfg.Group, N: int(n), F: n.F(), Quorum: n.Quorum(), Outages: n.Outages()}
 	alive := false // the group answers
@@ -203,7 +203,7 @@ func judge(cfg *pbft.Config, node func(seat int) int, answers [][]client.Answer,
 	g.Healthy = len(g.Faulty()) == 0
 	g.setMargins()
 	g.State, g.Primary = stateOf(g, alive), -1
-	if r := &g.Replicas[cfg.Primary(pbft.View(g.View))]; len(views) >= n.Weak() && !r.Unavailable() {
+	if r := &g.Replicas[cfg.Primary(message.View(g.View))]; len(views) >= n.Weak() && !r.Unavailable() {
 		g.Primary, r.Role = r.ID, "primary"
 	}
 	g.Advice = advise(g, surroundings{})
@@ -225,12 +225,12 @@ func stateOf(g Group, alive bool) string {
 }
 
 // verdictOn is the verdict on one replica, and why.
-func verdictOn(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answer, alive bool, r *Replica) (verdict string, _ Cause, reason string) {
+func verdictOn(cfg *message.Config, id int, p client.Probe, answers [][]client.Answer, alive bool, r *Replica) (verdict string, _ Cause, reason string) {
 	replied, late, full := 0, false, false
 	for _, round := range answers {
 		if a := round[id]; a.Reply != nil {
 			replied++
-			full = full || a.Reply.Status == pbft.NoSpace
+			full = full || a.Reply.Status == message.NoSpace
 			late = late || a.After > decidedAfter(round, cfg.Size().Weak())+slowAfter
 		}
 	}
@@ -293,12 +293,12 @@ func vouched(numbers []uint64, n quorum.Size) uint64 {
 // collect counts the evidence by accused and charge. Proven items count
 // whoever holds them; others only once f+1 replicas hold some against one and
 // the same: one of them is correct.
-func collect(cfg *pbft.Config, node func(seat int) int, exhibits []client.Exhibit) [][]string {
+func collect(cfg *message.Config, node func(seat int) int, exhibits []client.Exhibit) [][]string {
 	out := make([][]string, len(cfg.Members))
 	for id := range out {
 		var accusers quorum.Set
 		witnessed := 0
-		counts := map[pbft.Charge]int{}
+		counts := map[message.Charge]int{}
 		for i := range exhibits {
 			x := &exhibits[i]
 			if x.Culprit != id {

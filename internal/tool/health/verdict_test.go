@@ -9,15 +9,15 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // group is a group of four and what all its replicas answer when all is well.
 type group struct {
-	cfg     *pbft.Config
+	cfg     *message.Config
 	signers []auth.Signer
 	answers [][]client.Answer
 	probes  []client.Probe
@@ -26,14 +26,14 @@ type group struct {
 }
 
 func newGroup() *group {
-	g := &group{cfg: &pbft.Config{Params: pbft.Defaults()}, answers: make([][]client.Answer, 2), lied: make([]bool, 4)}
+	g := &group{cfg: &message.Config{Params: message.Defaults()}, answers: make([][]client.Answer, 2), lied: make([]bool, 4)}
 	for id := range 4 {
 		s := auth.NewSigner(ed25519.NewKeyFromSeed(bytes.Repeat([]byte{byte(id + 1)}, 32)))
 		g.signers = append(g.signers, s)
 		g.cfg.Members = append(g.cfg.Members, s.Public())
-		g.probes = append(g.probes, client.Probe{ID: id, Connected: true, Report: &pbft.Report{View: 1, Active: true, Stable: 4, Executed: 7}})
+		g.probes = append(g.probes, client.Probe{ID: id, Connected: true, Report: &message.Report{View: 1, Active: true, Stable: 4, Executed: 7}})
 		for i := range g.answers {
-			g.answers[i] = append(g.answers[i], client.Answer{Reply: &pbft.Reply{Status: pbft.Done, Seq: pbft.Seq(6 + i)}})
+			g.answers[i] = append(g.answers[i], client.Answer{Reply: &message.Reply{Status: message.Done, Seq: message.Seq(6 + i)}})
 		}
 	}
 	return g
@@ -45,22 +45,22 @@ func (g *group) prepare(id int, digest byte) *wire.Frame {
 	w.U64(1)
 	w.U64(5)
 	w.Raw(append([]byte{digest}, make([]byte, 31)...))
-	h := wire.Header{Kind: uint8(pbft.KindPrepare), Cluster: g.cfg.Cluster, Group: g.cfg.Group, Epoch: g.cfg.Epoch, Author: uint16(id)}
+	h := wire.Header{Kind: uint8(message.KindPrepare), Cluster: g.cfg.Cluster, Group: g.cfg.Group, Epoch: g.cfg.Epoch, Author: uint16(id)}
 	return wire.EncodeSigned(h, w.B, g.signers[id].Sign)
 }
 
 // accuse makes an item that a replica shows: proven, if signed.
-func (g *group) accuse(by int, e *pbft.Evidence) {
+func (g *group) accuse(by int, e *message.Evidence) {
 	g.items = append(g.items, client.Exhibit{EvidenceRef: e.Ref(), Seen: []int{by}, Item: e})
 }
 
 // charge is evidence of two frames in the order that its form demands.
-func charge(culprit int, a, b *wire.Frame) *pbft.Evidence {
+func charge(culprit int, a, b *wire.Frame) *message.Evidence {
 	x, y := a.Digest(), b.Digest()
 	if bytes.Compare(x[:], y[:]) > 0 {
 		a, b = b, a
 	}
-	return &pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: culprit, Frames: []*wire.Frame{a, b}}
+	return &message.Evidence{Charge: message.ChargeEquivocation, Culprit: culprit, Frames: []*wire.Frame{a, b}}
 }
 
 func (g *group) judge() Group {
@@ -88,7 +88,7 @@ func TestJudge(t *testing.T) {
 			g.probes[0].Connected, g.probes[0].Failure = false, "refused"
 		}, [4]string{"down", "ok", "ok", "ok"}, "refused", 0},
 		{"mute", func(g *group) { g.lose(2) }, [4]string{"ok", "ok", "silent", "ok"}, "not responding", 0},
-		{"a full disk", func(g *group) { g.answers[0][1].Reply.Status = pbft.NoSpace }, [4]string{"ok", "slow", "ok", "ok"}, "disk is full", 0},
+		{"a full disk", func(g *group) { g.answers[0][1].Reply.Status = message.NoSpace }, [4]string{"ok", "slow", "ok", "ok"}, "disk is full", 0},
 		{"another result", func(g *group) { g.answers[1][3].Reply.Digest[0] = 1 }, [4]string{"ok", "ok", "ok", "lying"}, "differ from those of f+1", 0},
 		{"another slot", func(g *group) { g.answers[0][0].Reply.Seq = 9 }, [4]string{"lying", "ok", "ok", "ok"}, "differ", 0},
 		{"signed evidence from one", func(g *group) { g.accuse(1, charge(2, g.prepare(2, 1), g.prepare(2, 2))) },
@@ -97,14 +97,14 @@ func TestJudge(t *testing.T) {
 			g.accuse(1, charge(2, g.prepare(2, 1), g.prepare(2, 2)))
 			g.items[0].Item = nil
 		}, [4]string{"ok", "ok", "ok", "ok"}, "", 1},
-		{"a word from one is none", func(g *group) { g.accuse(1, pbft.Junk(2, g.prepare(2, 1))) }, [4]string{"ok", "ok", "ok", "ok"}, "", 1},
+		{"a word from one is none", func(g *group) { g.accuse(1, message.Junk(2, g.prepare(2, 1))) }, [4]string{"ok", "ok", "ok", "ok"}, "", 1},
 		{"a word from f+1", func(g *group) {
-			g.accuse(1, pbft.Junk(2, g.prepare(2, 1)))
-			g.accuse(3, pbft.Junk(2, g.prepare(2, 2)))
+			g.accuse(1, message.Junk(2, g.prepare(2, 1)))
+			g.accuse(3, message.Junk(2, g.prepare(2, 2)))
 		}, [4]string{"ok", "ok", "lying", "ok"}, "invalid messages, reported by replicas [1 3] (2 items)", 0},
 		{"a word on itself is none", func(g *group) {
-			g.accuse(2, pbft.Junk(2, g.prepare(2, 1)))
-			g.accuse(3, pbft.Junk(2, g.prepare(2, 1)))
+			g.accuse(2, message.Junk(2, g.prepare(2, 1)))
+			g.accuse(3, message.Junk(2, g.prepare(2, 1)))
 		}, [4]string{"ok", "ok", "ok", "ok"}, "", 1},
 		{"repairing", func(g *group) {
 			g.probes[1].Report.State = "repairing: needs state transfer"
@@ -216,7 +216,7 @@ func TestAdvice(t *testing.T) {
 		t.Errorf("one replica lost: %s", advice)
 	}
 	g.lose(3)
-	for _, report := range []*pbft.Report{nil, {State: "down: corrupt WAL"}} {
+	for _, report := range []*message.Report{nil, {State: "down: corrupt WAL"}} {
 		g.probes[3].Report = report
 		advice := g.judge().Advice
 		if !strings.Contains(advice, "2 of 4 replicas are available and 3 are needed") || !strings.Contains(advice, "run `tagma recover`") {

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // Remedy is the next step towards surviving the outage of any one zone.

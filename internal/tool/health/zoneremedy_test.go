@@ -7,8 +7,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestZoneAdviceNamesWhatIsMissing(t *testing.T) {
@@ -57,7 +57,7 @@ func TestALiarIsReplacedIfItsZoneNeedsIt(t *testing.T) {
 		if _, err := c.Settle(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		before := directorytest.Convicted(c.Snapshot, 1, pbft.ChargeEquivocation, 0)
+		before := directorytest.Convicted(c.Snapshot, 1, message.ChargeEquivocation, 0)
 		if got := liarsOf(before, removalsNow(before), nil)[0].Advice; !strings.Contains(got, want.advice) {
 			t.Errorf("with a spare in zone %s: %q, want %q", spare, got, want.advice)
 		}
@@ -88,7 +88,7 @@ func TestReplacementOfALiarWithoutSeatsForecastsTheirReturn(t *testing.T) {
 		t.Fatalf("the liar is in groups %v: %v", c.Node(1).Groups, err)
 	}
 	c.Edit(func(d *directory.Directory) { d.SetHealth(1, directory.Down) })
-	before := directorytest.Convicted(c.Snapshot, 1, pbft.ChargeEquivocation, 0)
+	before := directorytest.Convicted(c.Snapshot, 1, message.ChargeEquivocation, 0)
 	x := &directory.ReplaceNode{ID: 1, With: c.Node(1).Identity}
 	x.With.Key, x.With.Address = directorytest.Signer(999).Public(), "new:7400"
 	after, err := before.Preview(x, c.Now)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // TestBenchTallies: however many callers there are, histograms are few, and
@@ -28,7 +27,7 @@ func TestBenchTallies(t *testing.T) {
 		group.Go(func() {
 			tallies[0].note(time.Millisecond, nil)
 			tallies[0].note(0, errors.New("failed"))
-			tallies[0].note(0, &client.Error{Outcome: pbft.OutcomeUnknown})
+			tallies[0].note(0, &client.Error{Outcome: client.OutcomeUnknown})
 		})
 	}
 	group.Wait()

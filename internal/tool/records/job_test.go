@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // testLoader puts into a map; fail decides what goes wrong.
@@ -114,7 +114,7 @@ func TestLoadUnknown(t *testing.T) {
 	store := map[string]string{}
 	l := testLoader(store, func(key string) error {
 		if key == "k41" {
-			return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "no answer", Next: "wait"}
+			return &advice.Error{Outcome: session.OutcomeUnknown, Cause: "no answer", Next: "wait"}
 		}
 		return nil
 	})
@@ -137,7 +137,7 @@ func TestLoadRetries(t *testing.T) {
 	store := map[string]string{}
 	l := testLoader(store, func(string) error {
 		if left--; left >= 0 {
-			return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "no answer"}
+			return &advice.Error{Outcome: session.OutcomeUnknown, Cause: "no answer"}
 		}
 		return nil
 	})

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // leasedTable has a shard for each first byte of a key. A lease works only in the shard that has granted it.
@@ -128,7 +128,7 @@ func TestLoadLeavesOutWhatHasExpired(t *testing.T) {
 
 func TestLoadStoresNoKeyWithoutItsLease(t *testing.T) {
 	f, want := newLeasedTable(), map[string]time.Time{"k": time.Now().Add(time.Hour)}
-	f.refusals = []error{&advice.Error{Outcome: pbft.OutcomeUnknown}, advice.Refuse("make room", "no space")}
+	f.refusals = []error{&advice.Error{Outcome: session.OutcomeUnknown}, advice.Refuse("make room", "no space")}
 	_, err := f.load(t, want)
 	if len(f.keys) != 0 || err == nil || !strings.HasSuffix(err.Error(), "make room; to resume, run `tagma load in.jsonl --from-line 1`") {
 		t.Errorf("%v; stored %v", err, f.keys)

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // fakeTable answers each request after its shard's latency.
@@ -167,7 +167,7 @@ func TestTableLoadRepeatsOnlyUnknownPuts(t *testing.T) {
 	l := NewTableLoader(func(_ context.Context, ops []kv.Put) []error {
 		errs := make([]error, len(ops))
 		if sizes = append(sizes, len(ops)); len(sizes) == 1 {
-			errs[3] = &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "no answer"}
+			errs[3] = &advice.Error{Outcome: session.OutcomeUnknown, Cause: "no answer"}
 		}
 		return errs
 	}, func([]byte) int { return 0 }, time.Hour)

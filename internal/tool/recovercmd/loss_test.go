@@ -7,13 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // missesAQuorum reports, by trying all, whether some quorum can have acknowledged a write without any survivor.
@@ -66,10 +66,10 @@ func TestLossIsToldForEverySetOfSurvivors(t *testing.T) {
 
 func TestPlanNeitherSeatsNorTrustsAConvictedNode(t *testing.T) {
 	for _, c := range []struct {
-		charge pbft.Charge
+		charge message.Charge
 		group  uint64
 		loss   string
-	}{{pbft.ChargeEquivocation, 0, lossRecent}, {pbft.ChargeDiverged, 1, lossRecent}, {pbft.ChargeDiverged, 0, lossNone}} {
+	}{{message.ChargeEquivocation, 0, lossRecent}, {message.ChargeDiverged, 1, lossRecent}, {message.ChargeDiverged, 0, lossNone}} {
 		s := directorytest.Convicted(cluster(7), 3, c.charge, c.group)
 		p, err := planFor(s, []int{5, 6}, destroyed(5, 6))
 		if err != nil {
@@ -94,7 +94,7 @@ func TestPlanReplacesAMemberThatIsConvictedMeanwhile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err = planFor(directorytest.Convicted(s, 0, pbft.ChargeEquivocation, 0), down, directory.Concessions{})
+	p, err = planFor(directorytest.Convicted(s, 0, message.ChargeEquivocation, 0), down, directory.Concessions{})
 	if err != nil || p.groups[0].UnderWay || slices.Contains(p.groups[0].Members, 0) {
 		t.Errorf("the plan is %+v: %v", p, err)
 	}

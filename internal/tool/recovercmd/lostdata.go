@@ -6,10 +6,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // lostEntry is an item of `recover quorum --accept-damage -w json`. As in a dump, bytes that are

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // Nobody is told that no write is lost if one of two survivors was replaced, both missed the

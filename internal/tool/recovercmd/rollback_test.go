@@ -8,16 +8,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/service"
-	"github.com/tagma-db/tagma/wire"
 )
 
 var (
@@ -54,7 +54,7 @@ type lossyOutbox struct {
 	host.Outbox
 	c        *halfUpgraded
 	upgraded bool
-	after    func(pbft.Ticks, func())
+	after    func(message.Ticks, func())
 }
 
 func (o lossyOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
@@ -64,9 +64,9 @@ func (o lossyOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
 }
 
 func (o lossyOutbox) ToReplica(seat int, f *wire.Frame) {
-	switch kind := pbft.Kind(f.Kind); {
-	case kind == pbft.KindPrePrepare && o.c.stalls.Load():
-	case kind == pbft.KindCommit && o.c.lags.Load() && seat < 2:
+	switch kind := message.Kind(f.Kind); {
+	case kind == message.KindPrePrepare && o.c.stalls.Load():
+	case kind == message.KindCommit && o.c.lags.Load() && seat < 2:
 		o.after(10, func() { o.Outbox.ToReplica(seat, f) })
 	default:
 		o.Outbox.ToReplica(seat, f)
@@ -75,7 +75,7 @@ func (o lossyOutbox) ToReplica(seat int, f *wire.Frame) {
 
 func (c *halfUpgraded) options(longest int) node.Options {
 	return node.Options{Machine: jobs(longest), Memory: 128 << 20, AcceptRollback: c.consent,
-		Behave: func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {
+		Behave: func(_ *message.Config, _ int, _ auth.Signer, next host.Outbox, after func(message.Ticks, func())) (host.Outbox, error) {
 			return lossyOutbox{next, c, longest > 10, after}, nil
 		}}
 }

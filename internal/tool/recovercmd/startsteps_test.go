@@ -8,9 +8,9 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestFetchLogsInToNoConvictedHostAndOverwritesNoCopy(t *testing.T) {
@@ -18,7 +18,7 @@ func TestFetchLogsInToNoConvictedHostAndOverwritesNoCopy(t *testing.T) {
 	if err := os.MkdirAll("shop/node-3/log", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	s := directorytest.Convicted(cluster(8), 2, pbft.ChargeEquivocation, 0)
+	s := directorytest.Convicted(cluster(8), 2, message.ChargeEquivocation, 0)
 	for _, n := range s.Nodes {
 		n.Address = fmt.Sprintf("host%d:7400", n.ID)
 	}

@@ -12,8 +12,9 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 const (
@@ -34,8 +35,8 @@ func (w *world) frameBytes(m control.Message) int {
 }
 
 func (w *world) request(op control.Op) []byte {
-	q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
-	return pbft.NewRequest(w.group0.Epoch.Config, directorytest.Signer(0), q, [][]byte{control.EncodeOp(0, op)}).Frame().Raw()
+	q := message.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
+	return message.NewRequest(w.group0.Epoch.Config, directorytest.Signer(0), q, [][]byte{control.EncodeOp(0, op)}).Frame().Raw()
 }
 
 // addClient returns the bytes that each node receives for a new client. It assumes that every

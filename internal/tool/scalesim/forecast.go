@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // Forecast is the output of `tagma plan`.

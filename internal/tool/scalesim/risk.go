@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 )
 
 // Risk returns the expected number of groups with more than f faulty members, and an upper

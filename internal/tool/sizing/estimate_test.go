@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/memory"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 var (

@@ -2,7 +2,7 @@ package sizing
 
 import (
 	"github.com/tagma-db/tagma/internal/base/memory"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 )
 
 // minNodeMemory is the default budget, and as much page cache.

@@ -6,16 +6,16 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -27,10 +27,10 @@ const (
 // closings that lead from the genesis to its signers.
 type certificate struct {
 	raw   []byte
-	chain []*pbft.Closing
+	chain []*message.Closing
 
 	// verify sets these.
-	stable  *pbft.Stable
+	stable  *message.Stable
 	signers *directory.Epoch
 }
 
@@ -105,7 +105,7 @@ const (
 )
 
 // OfNode returns the state and the proof for a backup of a stopped node, whose store is open at a stable checkpoint.
-func OfNode(x *workcopy.Store, stable *pbft.Stable, from *workcopy.Survivor) (*workcopy.State, error) {
+func OfNode(x *workcopy.Store, stable *message.Stable, from *workcopy.Survivor) (*workcopy.State, error) {
 	c := &certificate{raw: stable.Encode(), chain: host.ReadClosings(x.Options.Config, x.Rows)} // sealing deletes the chain
 	if err := c.verify(x.Genesis); err != nil {
 		return nil, advice.Refuse(TakeAnotherNode, "%s lacks the membership history: %w", from.Dir, err)

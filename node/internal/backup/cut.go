@@ -14,8 +14,8 @@ import (
 	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node/internal/remote"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 const (
@@ -48,7 +48,7 @@ type cut struct {
 // take calls download, which returns the slot of each group's state, and proves those whole.
 // A brief cut that holds transactions calls pin first, and releases them before the download.
 // That runs even if the proof has failed, so that the next pass holds them only for the differences.
-func (k *cut) take(ctx context.Context, pin func() error, download func() ([]pbft.Seq, error)) error {
+func (k *cut) take(ctx context.Context, pin func() error, download func() ([]message.Seq, error)) error {
 	defer k.end(ctx)
 	if err := k.begin(ctx); err != nil {
 		return err
@@ -179,7 +179,7 @@ func (k *cut) advance(i int, now control.Held) error {
 }
 
 // covers proves that a state which a group had after begin has no later transaction.
-func (k *cut) covers(ctx context.Context, i int, state pbft.Seq) error {
+func (k *cut) covers(ctx context.Context, i int, state message.Seq) error {
 	if uint64(state) < k.unlocked[i].Slot { // that slot itself may have gone on with a part
 		return nil
 	}

@@ -12,8 +12,9 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/node/internal/remote"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // heldGroups answers a cut for two groups.
@@ -70,7 +71,7 @@ func TestCutNoticesWhatGetsPastTheHold(t *testing.T) {
 				if err := errors.Join(k.begin(ctx), k.confirm(ctx)); err != nil {
 					t.Fatal(err)
 				}
-				released := pbft.Seq(g.state[1].Slot)
+				released := message.Seq(g.state[1].Slot)
 				g.change(c.edit)
 				if before, at := k.covers(ctx, 1, released-1), k.covers(ctx, 1, released); before != nil || !errors.Is(at, c.want) {
 					t.Errorf("a state before the release gives %v, and one of its slot %v; want %v", before, at, c.want)
@@ -103,8 +104,8 @@ func TestCutWaitsForLocksAndNamesOneThatStays(t *testing.T) {
 
 func TestCutHoldsOnlyALaterPassDuringItsDownload(t *testing.T) {
 	for name, c := range map[string]struct {
-		brief, beforeRelease, duringDownload bool     // the last two: when a part gets in
-		slot                                 pbft.Seq // of the downloaded state
+		brief, beforeRelease, duringDownload bool        // the last two: when a part gets in
+		slot                                 message.Seq // of the downloaded state
 		want                                 error
 	}{
 		"pinned":             {brief: true, duringDownload: true, slot: 2},
@@ -126,12 +127,12 @@ func TestCutHoldsOnlyALaterPassDuringItsDownload(t *testing.T) {
 			err := k.take(t.Context(), func() error {
 				accept(c.beforeRelease)
 				return nil
-			}, func() ([]pbft.Seq, error) {
+			}, func() ([]message.Seq, error) {
 				if downloaded = true; g.held() == c.brief {
 					t.Errorf("%s: during the download, held is %t", name, g.held())
 				}
 				accept(c.duringDownload)
-				return []pbft.Seq{c.slot, c.slot}, nil
+				return []message.Seq{c.slot, c.slot}, nil
 			})
 			if !errors.Is(err, c.want) || !downloaded || g.held() {
 				t.Errorf("%s: downloaded is %t and held %t after %v; want %v", name, downloaded, g.held(), err, c.want)
@@ -141,7 +142,7 @@ func TestCutHoldsOnlyALaterPassDuringItsDownload(t *testing.T) {
 }
 
 func TestATimeoutDoesNotWarnAgainstRepeatingTheBackup(t *testing.T) {
-	err := groupFailed(3, "take a checkpoint", &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "timed out", Next: "retry only what is safe to run twice"})
+	err := groupFailed(3, "take a checkpoint", &advice.Error{Outcome: session.OutcomeUnknown, Cause: "timed out", Next: "retry only what is safe to run twice"})
 	if want := "group 3 did not take a checkpoint: timed out; see `tagma status`"; err.Error() != want || advice.Unknown(err) {
 		t.Errorf("got %q; want the definite %q", err, want)
 	}

@@ -9,18 +9,18 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -38,7 +38,7 @@ type download struct {
 	directory       *directory.Snapshot
 	group           *directory.Group
 	sharing         int                   // groups that may share a member's copy rate, if all jobs fetch from it
-	least           pbft.Seq              // the oldest checkpoint that will do
+	least           message.Seq           // the oldest checkpoint that will do
 	pinned          directory.Certificate // of that checkpoint, if the members keep it
 	began, advanced time.Time
 	inbox           *transport.Inbox
@@ -47,10 +47,10 @@ type download struct {
 	// A chain of closings counts only once it passes through the recorded members, so
 	// each member's is kept apart until then.
 	chains       map[auth.PublicKey]*directory.Epoch
-	epoch        *directory.Epoch                   // the newest of those that count; nil: none yet
-	certificates map[pbft.Seq]directory.Certificate // of the epoch that is being copied, as polled
+	epoch        *directory.Epoch                      // the newest of those that count; nil: none yet
+	certificates map[message.Seq]directory.Certificate // of the epoch that is being copied, as polled
 	askedAt      time.Time
-	held         pbft.Seq // the checkpoint that has been stored
+	held         message.Seq // the checkpoint that has been stored
 }
 
 func (d *download) run(ctx context.Context, dir string) (saved directory.Saved, err error) {
@@ -107,13 +107,13 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 	if selection != nil {
 		learner.Select(selection)
 	}
-	d.certificates, d.askedAt = map[pbft.Seq]directory.Certificate{}, time.Time{}
+	d.certificates, d.askedAt = map[message.Seq]directory.Certificate{}, time.Time{}
 	if d.offer(d.pinned, learner); learner.Fetching() {
-		learner.Tick(pbft.Ticks(time.Since(d.began) / tick)) // before it hears of a newer checkpoint
+		learner.Tick(message.Ticks(time.Since(d.began) / tick)) // before it hears of a newer checkpoint
 	}
 	for work := uint64(0); err == nil && d.epoch.Config == cfg && learner.Held().Seq == 0; err = cmp.Or(err, learner.Err()) {
 		err = d.receive(ctx, learner)
-		if learner.Tick(pbft.Ticks(time.Since(d.began) / tick)); err == nil && learner.NeedsFlush() {
+		if learner.Tick(message.Ticks(time.Since(d.began) / tick)); err == nil && learner.NeedsFlush() {
 			var seq uint64
 			seq, err = rows.Flush()
 			learner.Flushed(seq)

@@ -14,9 +14,9 @@ import (
 	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/series"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // emptyBackup writes a series with one backup of empty groups, and returns its chains.

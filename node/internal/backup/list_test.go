@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node/internal/series"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // The files vanish in the order of a prune, just as the first of them is checked.

@@ -9,18 +9,18 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // loading verifies the groups of a manifest, several at once. Only group 0's directory can tell who
@@ -151,7 +151,7 @@ func awaitGroupZero(ctx context.Context, job int, event <-chan struct{}) error {
 
 // certify returns the part that a group's certificate describes.
 func (l *loading) certify(saved directory.Saved, x *workcopy.Store) (workcopy.Part, error) {
-	var stable *pbft.Stable
+	var stable *message.Stable
 	err := directory.ErrUnproven
 	x.Group = l.state.Directory.Group(saved.Group)
 	if x.Group != nil && endsAtSigners(saved) {

@@ -9,11 +9,11 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // An online backup has the genesis, this file, and each group's store where a node has it.
@@ -28,8 +28,8 @@ const keptGroups = 8
 // manifest is the proof of an online backup, with a certificate for each group.
 type manifest struct {
 	groups  directory.Manifest
-	partial bool       // see filePartial
-	slots   []pbft.Seq // like groups; only a backup that is being written has them
+	partial bool          // see filePartial
+	slots   []message.Seq // like groups; only a backup that is being written has them
 
 	fewCopies bool                       // see Reader
 	needs     func(keyspace string) bool // see Reader

@@ -10,23 +10,23 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 const (
@@ -194,14 +194,14 @@ func (c *runningCluster) seed(group uint64, rows int) int {
 }
 
 // checkpoint returns a new checkpoint's slot. In group 0 it also sets the hold on moves.
-func (c *runningCluster) checkpoint(ctx context.Context, group, holdMillis uint64) (pbft.Seq, error) {
+func (c *runningCluster) checkpoint(ctx context.Context, group, holdMillis uint64) (message.Seq, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	r, err := c.Conn.Do(ctx, group, &control.Backup{HoldMillis: holdMillis})
 	if err != nil {
 		return 0, groupFailed(group, "take a checkpoint", err)
 	}
-	return pbft.Seq(r.Slot), nil
+	return message.Seq(r.Slot), nil
 }
 
 // groupFailed explains a failed request without its own advice: whatever became of the operation,
@@ -269,7 +269,7 @@ func (c *runningCluster) copyAll(ctx context.Context, dir string) (*manifest, er
 // copyGroups stores the saved groups of a directory in dir. pinned may be nil.
 func (c *runningCluster) copyGroups(ctx context.Context, s *directory.Snapshot, dir string, pinned *pins) (*manifest, error) {
 	groups := savedGroups(s)
-	m, slots := make(directory.Manifest, len(groups)), make([]pbft.Seq, len(groups))
+	m, slots := make(directory.Manifest, len(groups)), make([]message.Seq, len(groups))
 	c.progress.Groups, c.progress.Copied = len(groups), 0
 	return &manifest{groups: m, slots: slots, partial: c.partial}, jobs.Each(ctx, jobs.Download, len(groups), func(ctx context.Context, i int) (err error) {
 		g := groups[i]
@@ -286,7 +286,7 @@ func (c *runningCluster) copyGroups(ctx context.Context, s *directory.Snapshot, 
 
 // copyGroup fetches the pinned state or a later one, and returns its slot. If pinned is nil, the
 // state is certified after the call began.
-func (c *runningCluster) copyGroup(ctx context.Context, id uint64, dir string, pinned *pin) (saved directory.Saved, _ pbft.Seq, err error) {
+func (c *runningCluster) copyGroup(ctx context.Context, id uint64, dir string, pinned *pin) (saved directory.Saved, _ message.Seq, err error) {
 	s, err := c.Conn.Directory(ctx)
 	if err != nil {
 		return saved, 0, err

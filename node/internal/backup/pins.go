@@ -7,14 +7,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/jobs"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 const (
@@ -38,10 +38,10 @@ type pins struct {
 }
 
 type pin struct {
-	cfg         *pbft.Config
-	least       pbft.Seq // the oldest checkpoint that will do
+	cfg         *message.Config
+	least       message.Seq // the oldest checkpoint that will do
 	certificate directory.Certificate
-	fetch       *pbft.StateFetch // of that checkpoint's head; nil: there is no certificate yet
+	fetch       *message.StateFetch // of that checkpoint's head; nil: there is no certificate yet
 	keepers     quorum.Set
 	askedAt     time.Time
 }
@@ -50,7 +50,7 @@ func (p *pin) kept() bool { return p.keepers.Len() >= p.cfg.Size().Quorum() }
 
 // pinCheckpoints has each group take a checkpoint, and starts to pin it. The caller closes the result.
 func (c *runningCluster) pinCheckpoints(ctx context.Context, s *directory.Snapshot, groups []*directory.Group) (*pins, error) {
-	least := make([]pbft.Seq, len(groups))
+	least := make([]message.Seq, len(groups))
 	if err := jobs.Limited(ctx, parallelAsks, len(groups), func(ctx context.Context, i int) (err error) {
 		least[i], err = c.checkpoint(ctx, groups[i].ID, directory.MaxHold)
 		return err
@@ -166,7 +166,7 @@ func (p *pins) receive(from auth.PublicKey, f *wire.Frame) {
 		return
 	}
 	seat := slices.Index(x.cfg.Members, from)
-	m, err := pbft.Decode(x.cfg, f)
+	m, err := message.Decode(x.cfg, f)
 	if err != nil || seat < 0 || x.fetch == nil {
 		return
 	}
@@ -186,6 +186,6 @@ func (p *pins) offer(x *pin, c directory.Certificate) {
 		return
 	}
 	x.least, x.certificate, x.keepers = s.Seq, c, 0
-	x.fetch = &pbft.StateFetch{ID: rand.Uint64(), Seq: s.Seq, Part: pbft.StateHead}
+	x.fetch = &message.StateFetch{ID: rand.Uint64(), Seq: s.Seq, Part: message.StateHead}
 	p.send(x, x.fetch.Frame(x.cfg, 0))
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Present downloads the certified states of some groups into work, for reading what a restore
@@ -43,7 +43,7 @@ func Present(ctx context.Context, cluster *remote.Cluster, s *directory.Snapshot
 
 // checkpointBesideHold leaves a running backup its hold on moves. Protocol 3 can only renew a hold
 // or end it, so there it looks for one at the last moment.
-func (c *runningCluster) checkpointBesideHold(ctx context.Context, s *directory.Snapshot, group uint64) (pbft.Seq, error) {
+func (c *runningCluster) checkpointBesideHold(ctx context.Context, s *directory.Snapshot, group uint64) (message.Seq, error) {
 	if group == 0 && !protocol.Has(s.Protocol(), protocol.StagedRestores) {
 		if latest, err := c.Conn.Directory(ctx); err != nil {
 			return 0, err

@@ -19,11 +19,14 @@ import (
 	"filippo.io/age"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/lab/locals3"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
@@ -32,9 +35,6 @@ import (
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 	_ "github.com/tagma-db/tagma/node/s3"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 var megabytes = flag.Int("megabytes", 20, "of values in TestIncrementalBackupTraffic")
@@ -73,7 +73,7 @@ func newSite(t *testing.T, nodes, keys int) *site {
 	for id := range nodes {
 		var o node.Options
 		if id == 1 {
-			o.Behave = func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+			o.Behave = func(_ *message.Config, _ int, _ auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 				return lyingOutbox{next, &s.lies}, nil
 			}
 		}
@@ -123,7 +123,7 @@ type lyingOutbox struct {
 }
 
 func (o lyingOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
-	if pbft.Kind(f.Kind) == pbft.KindStateBlob {
+	if message.Kind(f.Kind) == message.KindStateBlob {
 		body := slices.Clone(f.Body)
 		body[len(body)-1] ^= 1
 		f = wire.Encode(f.Header, body)

@@ -5,14 +5,14 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node/internal/remote"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // backupPasses is how often a backup copies the groups to get whole transactions. Each pass
@@ -51,7 +51,7 @@ func (c *runningCluster) copyCut(ctx context.Context, s *directory.Snapshot, dir
 			pinned.await(ctx)
 		}
 		return err
-	}, func() (_ []pbft.Seq, err error) {
+	}, func() (_ []message.Seq, err error) {
 		m, err = c.copyGroups(ctx, s, dir, pinned)
 		return m.slots, err
 	})

@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // addStrayRow adds a row that no tree has to a closed store. The root and all checksums stay valid.

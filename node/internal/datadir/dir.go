@@ -11,17 +11,17 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // Names in a data directory, besides those of package files.
@@ -115,7 +115,7 @@ type Dir struct {
 	Directory *directory.Copy // the loop lock guards it once the node runs
 	Founding  *directory.Founding
 	Rules     placement.Rules
-	Epochs    []*pbft.Closing // that led to the one in which its key became a member's; none: the genesis did
+	Epochs    []*message.Closing // that led to the one in which its key became a member's; none: the genesis did
 
 	RequiresMachine int // like Requires, for the version of the machine
 }
@@ -211,7 +211,7 @@ func (f *Dir) HasDirectory() bool {
 }
 
 // LastMembers are those of the last epoch that a chain leads to.
-func LastMembers(g *client.Genesis, chain []*pbft.Closing) (*placement.Configuration, error) {
+func LastMembers(g *client.Genesis, chain []*message.Closing) (*placement.Configuration, error) {
 	if len(chain) == 0 {
 		return g.First()
 	}

@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/syncs"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 var someKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
@@ -41,8 +41,8 @@ func TestNewDirectoriesAreDurable(t *testing.T) {
 
 func TestSeedsAreDurable(t *testing.T) {
 	const group = 2
-	base := pbft.Checkpoint{Seq: 1, Root: wire.Digest{1}}
-	for name, plant := range map[string]func(string, uint64, pbft.Checkpoint, string) error{"copied": WriteSeed, "moved": PlaceSeed} {
+	base := message.Checkpoint{Seq: 1, Root: wire.Digest{1}}
+	for name, plant := range map[string]func(string, uint64, message.Checkpoint, string) error{"copied": WriteSeed, "moved": PlaceSeed} {
 		t.Run(name, func(t *testing.T) {
 			w := syncs.TempDir(t)
 			rows := filepath.Join(w.Dir, RecoveryDir, RowsDir)

@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func noError(t *testing.T, err error) {
@@ -56,8 +56,8 @@ func TestNextKeyKeepsTheExportedLog(t *testing.T) {
 }
 
 func TestOnlySeedsOfEarlierAttemptsAreRemoved(t *testing.T) {
-	dir, base := t.TempDir(), pbft.Checkpoint{Seq: 1, Root: [32]byte{1}}
-	earlier, other := seedDir(dir, 2, pbft.Checkpoint{}), seedDir(dir, 21, pbft.Checkpoint{})
+	dir, base := t.TempDir(), message.Checkpoint{Seq: 1, Root: [32]byte{1}}
+	earlier, other := seedDir(dir, 2, message.Checkpoint{}), seedDir(dir, 21, message.Checkpoint{})
 	for _, seed := range []string{earlier, other, seedDir(dir, 2, base)} {
 		noError(t, os.MkdirAll(seed, 0o700))
 	}

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/tagma-db/tagma/internal/base/asowner"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // CopyReadable is CopyDir for files with checksums on a disk with bad sectors. It writes zeros

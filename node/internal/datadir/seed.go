@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node/internal/scratch"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // SeedsDir holds recovered states until the node opens the groups that start from them.
@@ -21,12 +21,12 @@ const SeedsDir = "seeds"
 // RecoveryDir has a directory of working copies for each group that the node helps to rebuild.
 const RecoveryDir = "recovery"
 
-func seedDir(node string, group uint64, base pbft.Checkpoint) string {
+func seedDir(node string, group uint64, base message.Checkpoint) string {
 	return filepath.Join(node, SeedsDir, fmt.Sprintf("%d-%x", group, base.Root[:8]))
 }
 
 // WriteSeed copies a group's first state into the directory of a node, which may be running.
-func WriteSeed(node string, group uint64, base pbft.Checkpoint, rows string) error {
+func WriteSeed(node string, group uint64, base message.Checkpoint, rows string) error {
 	dir := seedDir(node, group, base)
 	if _, err := os.Stat(dir); err == nil {
 		return nil
@@ -35,7 +35,7 @@ func WriteSeed(node string, group uint64, base pbft.Checkpoint, rows string) err
 }
 
 // PlaceSeed is WriteSeed for a closed and flushed store in the node's own directory, which it moves.
-func PlaceSeed(node string, group uint64, base pbft.Checkpoint, rows string) error {
+func PlaceSeed(node string, group uint64, base message.Checkpoint, rows string) error {
 	dir, disk := seedDir(node, group, base), storage.Disk()
 	if _, err := os.Stat(dir); err != nil {
 		if err := cmp.Or(asowner.MkdirAll(filepath.Dir(dir), 0o700), asowner.Rename(rows, dir)); err != nil {
@@ -68,7 +68,7 @@ func CopyStore(to, from string) error {
 
 // AdoptSeed makes a seed, if there is one, the closed store of its group. A store that
 // already has a state stays.
-func AdoptSeed(node string, group uint64, base pbft.Checkpoint) error {
+func AdoptSeed(node string, group uint64, base message.Checkpoint) error {
 	seed, parent := seedDir(node, group, base), GroupDir(node, group)
 	if base.Seq == 0 {
 		return nil

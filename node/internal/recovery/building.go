@@ -11,13 +11,13 @@ import (
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // builderMemory leaves most of the node's memory to its other groups.
@@ -99,7 +99,7 @@ func fetch(ctx context.Context, t *task, builder *salvage.Builder) error {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	for began := time.Now(); ; {
-		fetched, err := builder.Tick(pbft.Ticks(time.Since(began) / tick))
+		fetched, err := builder.Tick(message.Ticks(time.Since(began) / tick))
 		if t.progress.Store(&progress{builder.Bytes(), builder.Awaited()}); fetched || err != nil {
 			return err
 		}
@@ -114,7 +114,7 @@ func fetch(ctx context.Context, t *task, builder *salvage.Builder) error {
 }
 
 // openFetched is salvage.Job.Store. It keeps what an earlier builder has fetched.
-func (b *building) openFetched(slot pbft.Seq) (_ salvage.Store, err error) {
+func (b *building) openFetched(slot message.Seq) (_ salvage.Store, err error) {
 	dir := b.path("fetched")
 	if err := cmp.Or(b.closeFetched(), asowner.MkdirAll(filepath.Dir(dir), 0o700)); err != nil {
 		return nil, err

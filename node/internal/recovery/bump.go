@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/jobs"
+	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"

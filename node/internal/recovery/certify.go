@@ -6,15 +6,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/state/engine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // This file chooses the state from which a group is recovered, given the data directories of stopped nodes.
@@ -42,7 +42,7 @@ import (
 
 // unsound reports whether an error says that a replica's own data is corrupt, false or behind.
 func unsound(err error) bool {
-	return slices.ContainsFunc([]error{host.ErrNoState, host.ErrRowsLost, host.ErrRootMismatch, storage.ErrDamaged, engine.ErrMismatch, pbft.ErrUncertified, errPanic},
+	return slices.ContainsFunc([]error{host.ErrNoState, host.ErrRowsLost, host.ErrRootMismatch, storage.ErrDamaged, engine.ErrMismatch, message.ErrUncertified, errPanic},
 		func(cause error) bool { return errors.Is(err, cause) })
 }
 
@@ -114,7 +114,7 @@ func vouchedFor(newest *replica, replicas []*replica, logs *salvage.Logs) (_ *re
 // the later slots that certificates prove, and returns it with that checkpoint. What the replicas merely claim to
 // have executed does not enter the state.
 func certify(replicas []*replica, logs *salvage.Logs) (*replica, salvage.Point, error) {
-	reachable := func(r *replica) pbft.Seq {
+	reachable := func(r *replica) message.Seq {
 		if at := slices.IndexFunc(logs.Points(), func(p salvage.Point) bool { return p.Seq <= r.report.Executed }); at >= 0 {
 			return logs.Points()[at].Seq
 		}

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // damage is what combine has found of one replica's store. It is zero if the store is intact.
@@ -20,7 +20,7 @@ type damage struct {
 }
 
 // slot returns that of the state which the damaged store had saved, or 0.
-func (d *damage) slot() pbft.Seq {
+func (d *damage) slot() message.Seq {
 	if len(d.remnants) == 0 {
 		return 0
 	}

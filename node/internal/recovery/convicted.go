@@ -5,8 +5,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // convictedHosts returns the addresses of the hosts that have lied, and that operators have not let back in. Without

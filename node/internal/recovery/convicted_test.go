@@ -4,18 +4,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 )
 
 func (s firstState) convicting(node int) firstState {
 	state := *s.State
-	state.Directory = directorytest.Convicted(s.Directory, node, pbft.ChargeEquivocation, 0)
+	state.Directory = directorytest.Convicted(s.Directory, node, message.ChargeEquivocation, 0)
 	return firstState{State: &state}
 }
 

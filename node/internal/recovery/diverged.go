@@ -6,17 +6,17 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // This file reads the directories of correct nodes whose states differ.
@@ -28,7 +28,7 @@ import (
 // Difference is the first row in which two nodes' states of a group differ. Package node documents its fields.
 type Difference struct {
 	Group    uint64
-	Slot     pbft.Seq
+	Slot     message.Seq
 	Keyspace string
 	Hash     [32]byte
 	Key      []byte

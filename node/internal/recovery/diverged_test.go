@@ -3,8 +3,8 @@ package recovery
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // --state-of applies to every group whose states differ, so one odd directory must not make a sound group such a one.

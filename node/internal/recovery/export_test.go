@@ -6,13 +6,13 @@ import (
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // ForgeNewerState takes the store of a stopped node's group 0 to a slot that no group has
@@ -47,7 +47,7 @@ func CheckDonorSpace(dir string, disk storage.FS) error {
 
 // ForgeLoneEpoch logs that a stopped node has become the only member of group 0 at a checkpoint.
 // Nobody has signed that.
-func ForgeLoneEpoch(dir string, at pbft.Checkpoint) error {
+func ForgeLoneEpoch(dir string, at message.Checkpoint) error {
 	d, err := datadir.Open(dir)
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func ForgeLoneEpoch(dir string, at pbft.Checkpoint) error {
 	var w wire.Writer
 	w.U8(recordEpoch)
 	w.U64(0)
-	(&pbft.Config{Epoch: 1, Base: at}).EncodeEpoch(&w)
+	(&message.Config{Epoch: 1, Base: at}).EncodeEpoch(&w)
 	w.Bytes(members.Encode())
 	w.Bytes([]byte{0, 0})
 	log, _, err := d.OpenWAL(storage.Disk())

@@ -8,19 +8,19 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/merkle"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // The first bytes of the log records that a forger writes.
@@ -53,7 +53,7 @@ func copyOf(t *testing.T, dir string) string {
 }
 
 // stateAfter takes the store through slots that no group has ordered, until it is beyond the given one.
-func (f *forger) stateAfter(slot pbft.Seq) pbft.Checkpoint {
+func (f *forger) stateAfter(slot message.Seq) message.Checkpoint {
 	path := datadir.GroupDir(f.dir.Path, f.group)
 	x := &workcopy.Store{Origin: path, Dir: path, Genesis: f.dir.Genesis, Check: &datadir.MachineCheck{Machine: kv.Machine{}}}
 	if f.group != 0 {
@@ -70,7 +70,7 @@ func (f *forger) stateAfter(slot pbft.Seq) pbft.Checkpoint {
 }
 
 // claimSlotAfter parks a slot beyond the given one without its rows, so that the node seems to have executed it.
-func (f *forger) claimSlotAfter(slot pbft.Seq) {
+func (f *forger) claimSlotAfter(slot message.Seq) {
 	const spaceParked, headerBytes = 10, 9
 	open := func(dir string) *storage.PebbleRows {
 		rows, err := storage.OpenPebble(storage.Disk(), filepath.Join(datadir.GroupDir(dir, f.group), datadir.RowsDir), storage.PebbleOptions{})
@@ -87,14 +87,14 @@ func (f *forger) claimSlotAfter(slot pbft.Seq) {
 	check(f.t, errors.Join(err, to.Close(), from.Close()))
 }
 
-func (f *forger) sign(kind pbft.Kind, seat int, body []byte) []byte {
+func (f *forger) sign(kind message.Kind, seat int, body []byte) []byte {
 	cfg := f.epoch.Config
 	header := wire.Header{Kind: uint8(kind), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(seat)}
 	return wire.EncodeSigned(header, body, f.signers[seat].Sign).Raw()
 }
 
 // certificate returns the signers' votes for a checkpoint.
-func (f *forger) certificate(k pbft.Checkpoint) []byte {
+func (f *forger) certificate(k message.Checkpoint) []byte {
 	var body, votes wire.Writer
 	body.U64(uint64(k.Seq))
 	body.I64(k.Time)
@@ -102,7 +102,7 @@ func (f *forger) certificate(k pbft.Checkpoint) []byte {
 	body.Raw(k.Mark[:])
 	votes.U16(uint16(len(f.signers)))
 	for seat := range f.signers {
-		votes.Bytes(f.sign(pbft.KindCheckpoint, seat, body.B))
+		votes.Bytes(f.sign(message.KindCheckpoint, seat, body.B))
 	}
 	return votes.B
 }
@@ -128,12 +128,12 @@ func (f *forger) log(records ...[]byte) {
 }
 
 // certify logs that a checkpoint has become stable.
-func (f *forger) certify(k pbft.Checkpoint) {
+func (f *forger) certify(k message.Checkpoint) {
 	f.log(append(f.record(recordStable).B, f.certificate(k)...))
 }
 
 // prepare logs prepared certificates for empty slots. The first signer is the primary.
-func (f *forger) prepare(first, last pbft.Seq) {
+func (f *forger) prepare(first, last message.Seq) {
 	var records [][]byte
 	for slot := first; slot <= last; slot++ {
 		var vote wire.Writer
@@ -141,10 +141,10 @@ func (f *forger) prepare(first, last pbft.Seq) {
 		vote.U64(uint64(slot))
 		vote.Raw(make([]byte, len(wire.Digest{})))
 		w := f.record(recordPrepared)
-		w.Bytes(f.sign(pbft.KindPrePrepare, 0, vote.B))
+		w.Bytes(f.sign(message.KindPrePrepare, 0, vote.B))
 		w.U16(uint16(len(f.signers) - 1))
 		for seat := 1; seat < len(f.signers); seat++ {
-			w.Bytes(f.sign(pbft.KindPrepare, seat, vote.B))
+			w.Bytes(f.sign(message.KindPrepare, seat, vote.B))
 		}
 		records = append(records, w.B)
 	}
@@ -152,14 +152,14 @@ func (f *forger) prepare(first, last pbft.Seq) {
 }
 
 // closeEpochs logs that some epochs have ended at a checkpoint. The members stay the same, so the forger keeps its quorum.
-func (f *forger) closeEpochs(count int, at pbft.Checkpoint) {
+func (f *forger) closeEpochs(count int, at message.Checkpoint) {
 	for range count {
 		f.closeEpoch(at, len(f.epoch.Members.Nodes))
 	}
 }
 
 // closeEpoch logs that the epoch has ended at a checkpoint, and that its first size members stay.
-func (f *forger) closeEpoch(at pbft.Checkpoint, size int) {
+func (f *forger) closeEpoch(at message.Checkpoint, size int) {
 	next := f.epoch.Members.Replace(0, f.epoch.Members.Nodes[0])
 	next.Nodes = next.Nodes[:size]
 	at.Mark = next.Digest()
@@ -167,7 +167,7 @@ func (f *forger) closeEpoch(at pbft.Checkpoint, size int) {
 	closing.Bytes(next.Encode())
 	closing.Bytes(f.certificate(at))
 	r := wire.NewReader(closing.B)
-	f.epoch = f.epoch.After(f.epoch.Config.Epoch, []*pbft.Closing{pbft.DecodeClosing(&r)})
+	f.epoch = f.epoch.After(f.epoch.Config.Epoch, []*message.Closing{message.DecodeClosing(&r)})
 	if f.epoch.Config.Epoch != next.Epoch {
 		f.t.Fatal("the forged closing does not verify")
 	}
@@ -185,7 +185,7 @@ func (f *forger) raiseDirectory() {
 	summary.Directory.Version = 1 << 40
 	record := slices.Concat(make([]byte, beforeSummary), codec.Encode(&summary), []byte{2})
 	state := merkle.List{{Name: []byte("group"), Digest: sha256.Sum256(record)}}
-	u.Certificate = directory.Certificate{Stable: f.certificate(pbft.Checkpoint{Seq: 1, Time: 1, Root: state.Root()}), Record: record, Path: state.Prove(0)}
+	u.Certificate = directory.Certificate{Stable: f.certificate(message.Checkpoint{Seq: 1, Time: 1, Root: state.Root()}), Record: record, Path: state.Prove(0)}
 	check(f.t, files.WriteDirectory(f.dir.Path, u))
 	if saved, err := files.ReadDirectory(f.dir.Path, f.dir.Genesis); err != nil || saved.Version != summary.Directory.Version {
 		f.t.Fatalf("the forged directory does not verify: %v", err)

@@ -9,9 +9,9 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // history returns the last epoch of group 0.
@@ -41,9 +41,9 @@ func TestSurvivorsOfAnEndedEpoch(t *testing.T) {
 
 // A replica may have prepared slots that a later view has filled differently. They then lead up to the closing slot,
 // or beyond it, without closing the epoch. That needs no retired key, so it must not stop a recovery.
-func (c *rotated) requireSupersededSlotsLossy(t *testing.T, behind pbft.Seq) {
+func (c *rotated) requireSupersededSlotsLossy(t *testing.T, behind message.Seq) {
 	end := c.history(t).Config.At(1).Base.Seq
-	for _, last := range []pbft.Seq{end, end + 1} {
+	for _, last := range []message.Seq{end, end + 1} {
 		f := newForger(t, copyOf(t, c.old), 0, c.retired)
 		f.stateAfter(behind) // so that the survivors differ, and only certificates count
 		f.prepare(behind+1, last)
@@ -74,7 +74,7 @@ func (c *rotated) requireForgedDirectoryHarmless(t *testing.T) {
 }
 
 // No survivor knows that epoch 0 has ended, but the operator's directory does.
-func (c *rotated) requireOperatorConsulted(t *testing.T, behind pbft.Seq) {
+func (c *rotated) requireOperatorConsulted(t *testing.T, behind message.Seq) {
 	operator, correct := t.TempDir(), c.laggingWith(t, 0)
 	dryRun := func(other string) (*node.Salvaged, error) {
 		return node.Recover(nil, []string{other, correct}, node.NewCluster{Operator: operator, DryRun: true, Rehearsal: true})

@@ -3,8 +3,8 @@ package recovery
 import (
 	"context"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
 )
 
 // alignMachineVersions gives all groups the highest version of the machine that any has. An upgrade may

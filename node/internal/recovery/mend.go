@@ -6,16 +6,16 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // This file recovers a group whose newest saved state has items that are intact in no store.
@@ -103,7 +103,7 @@ func (c *stoppedCluster) mend(g *directory.Group, replicas []*replica, complete 
 
 func chooseDamaged(id uint64, replicas []*replica, logs *salvage.Logs, complete *workcopy.State) *damagedState {
 	var all []*damagedState
-	var reached pbft.Seq
+	var reached message.Seq
 	if complete != nil {
 		reached = complete.Parts[0].State.Seq
 	}

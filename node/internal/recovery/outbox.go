@@ -2,8 +2,8 @@ package recovery
 
 import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/server/multihost"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // outboxBytes is how much of logs and states an outbox collects before it sends them.

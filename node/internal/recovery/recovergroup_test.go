@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // Group 1 was on nodes 4 to 7, of which 4 and 5 survive. The idle nodes 8 and 9 would put
@@ -44,7 +44,7 @@ func TestRecoverGroupSpreadsItsMembers(t *testing.T) {
 }
 
 func TestSurvivorOfAClosedEpochKnowsNoLostSlot(t *testing.T) {
-	for epoch, want := range []pbft.Seq{28, 29} {
+	for epoch, want := range []message.Seq{28, 29} {
 		r := &replica{report: &workcopy.Survivor{Epoch: uint64(epoch), Known: 29}}
 		if r.compareWith(&placement.Configuration{Epoch: 1}, 28); r.report.Known != want {
 			t.Errorf("a survivor of epoch %d knows slot %d, want %d", epoch, r.report.Known, want)

@@ -6,17 +6,17 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // replica is the working copy of one member's store, with its log replayed.
@@ -30,9 +30,9 @@ type replica struct {
 	unrepeatable bool // see stoppedCluster.diverged
 
 	// replay sets these.
-	closings []*pbft.Closing // unverified
-	root     wire.Digest     // of the executed state
-	disowned bool            // that differs from one which the replica has signed
+	closings []*message.Closing // unverified
+	root     wire.Digest        // of the executed state
+	disowned bool               // that differs from one which the replica has signed
 }
 
 // An opener brings a store to some slot of its log, as host.OpenRemains does.
@@ -200,7 +200,7 @@ func mergedState(g *directory.Group, newest *replica, replicas []*replica, logs 
 }
 
 // compareWith completes the report, given the members and the slot of the merged state.
-func (r *replica) compareWith(members *placement.Configuration, slot pbft.Seq) {
+func (r *replica) compareWith(members *placement.Configuration, slot message.Seq) {
 	r.report.Replaced = !slices.Contains(members.Keys(), r.key)
 	if r.report.Epoch < members.Epoch { // what its epoch has prepared beyond the closing slot was never executed
 		r.report.Known = min(r.report.Known, slot)

@@ -9,10 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
@@ -20,7 +21,6 @@ import (
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/recovery"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // twoGroups has group 0 on the first four nodes, and group 1 on the given ones.
@@ -111,7 +111,7 @@ func requireRefused(t *testing.T, f *forger, other, cause string) {
 	}
 }
 
-func (c *rotated) requireSoleForgerUnproven(t *testing.T, behind pbft.Seq) {
+func (c *rotated) requireSoleForgerUnproven(t *testing.T, behind message.Seq) {
 	f := newForger(t, copyOf(t, c.lagging), 0, c.retired)
 	f.certify(f.stateAfter(behind))
 	if s := salvaged(t, f.dir.Path); !slices.Contains(s.Unproven, 0) {
@@ -198,7 +198,7 @@ func TestUnsignedMembersProveNoSlot(t *testing.T) {
 	certified := salvaged(t, liar).State
 	f := newForger(t, liar, 0, []auth.Signer{auth.NewSigner(c.Key("node-0"))})
 	check(t, recovery.ForgeLoneEpoch(liar, certified))
-	f.epoch.Config = &pbft.Config{Cluster: f.epoch.Config.Cluster, Epoch: 1}
+	f.epoch.Config = &message.Config{Cluster: f.epoch.Config.Cluster, Epoch: 1}
 	f.prepare(certified.Seq+1, certified.Seq+1)
 	if s := salvaged(t, liar); s.State.Seq != certified.Seq+1 || len(s.Unproven) != 1 {
 		t.Errorf("the state is of slot %d, slot %d is certified, and groups %v are unproven", s.State.Seq, certified.Seq, s.Unproven)

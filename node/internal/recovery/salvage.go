@@ -8,18 +8,18 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // What to do about a folder that tells nothing.
@@ -101,7 +101,7 @@ func StoppedNode(m machine.Machine, dir string) workcopy.Source {
 		if err := cmp.Or(combine([]*replica{r}, backup.TakeAnotherNode), r.store.RemoveRemnants()); err != nil { // work becomes the backup
 			return nil, err
 		}
-		var stable *pbft.Stable
+		var stable *message.Stable
 		err = r.replay(func(o host.Options, rec host.Recovery) (remains *host.Remains, err error) {
 			remains, stable, err = host.OpenCertified(o, rec)
 			return remains, err

@@ -9,18 +9,18 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // stoppedCluster is the part of Survivors that recovers the groups other than group 0, and
@@ -30,7 +30,7 @@ type stoppedCluster struct {
 	work    string
 	nodes   []stoppedMember
 	newest  *directory.Copy // of those that the nodes have saved
-	last    *pbft.Config    // the last epoch of group 0 that a node or the operator knows; rootRow sets it
+	last    *message.Config // the last epoch of group 0 that a node or the operator knows; rootRow sets it
 
 	records []*directory.Snapshot // that may know of convictions: newest, the operator's, and the recovered one
 
@@ -51,7 +51,7 @@ type stoppedCluster struct {
 type stoppedMember struct {
 	root   *replica // of group 0, which it need not be a member of
 	logs   map[uint64]multihost.History
-	epochs []*pbft.Closing // of group 0, which every node saves with its directory
+	epochs []*message.Closing // of group 0, which every node saves with its directory
 }
 
 // read copies the nodes' directories, and returns their replicas of group 0. The caller releases c.

@@ -10,18 +10,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 )
 
 func noError(t *testing.T, err error) {
@@ -47,9 +47,9 @@ func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []dire
 	}
 	f.Groups = planner.Layout(f.Nodes, 4)
 	noError(t, f.Check())
-	s := &workcopy.State{Genesis: &client.Genesis{Name: "test", Protocol: protocol.V2, Params: client.NewGenesisParams(pbft.Defaults())},
+	s := &workcopy.State{Genesis: &client.Genesis{Name: "test", Protocol: protocol.V2, Params: client.NewGenesisParams(message.Defaults())},
 		Directory: directory.NewCopy(f, nil, nil).Snapshot, Protocol: protocol.Newest}
-	state := pbft.Checkpoint{Seq: 1 << 20, Time: time.Now().UnixMilli(), Root: sha256.Sum256(nil)}
+	state := message.Checkpoint{Seq: 1 << 20, Time: time.Now().UnixMilli(), Root: sha256.Sum256(nil)}
 	for _, g := range f.Groups {
 		s.Parts = append(s.Parts, workcopy.Part{GroupState: workcopy.GroupState{Group: g.ID, State: state}, Ranges: g.Ranges})
 	}

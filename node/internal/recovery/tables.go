@@ -3,8 +3,8 @@ package recovery
 import (
 	"context"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/node/internal/restore"
 )
 

@@ -9,10 +9,10 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // Cluster is a connection to a running cluster, with the key that it uses.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func TestConfirmationPutsEachAdviceAfterItsReason(t *testing.T) {

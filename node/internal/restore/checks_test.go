@@ -10,10 +10,10 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/storage"
 )
 
 func TestOneMemberCannotVetoForLackOfSpace(t *testing.T) {

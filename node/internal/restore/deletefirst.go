@@ -7,12 +7,11 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // deleteFirstDriver runs a delete-first restore. Clusters at protocol version 3 have no other kind,
@@ -146,7 +145,7 @@ func (d *deleteFirstDriver) checkSigned(c directory.Command) error {
 func (d *deleteFirstDriver) replaceTarget(ctx context.Context, id wire.Digest) error {
 	d.upload.bind(id, onKeyspace)
 	if err := d.deleteAndLoad(ctx); err != nil {
-		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target may refuse requests (" + causeOf(err) + ")",
+		return &client.Error{Outcome: client.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target may refuse requests (" + causeOf(err) + ")",
 			Next: "repeat the command with backup " + d.result.Backup + " to finish it; with --cancel the target is left empty, and its earlier data does not return"}
 	}
 	d.recordEnd(ctx)

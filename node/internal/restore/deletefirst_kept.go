@@ -9,9 +9,9 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // A plan usually has the target's present users. A delete-first restore deletes these with
@@ -58,7 +58,7 @@ func keptPath(dir string, plan wire.Digest) string {
 // Code implements codec.Value.
 func (all *keptAccess) Code(c *codec.Coder) {
 	codec.List(c, all, maxKeptKeyspaces, func(a *accessRows, c *codec.Coder) {
-		c.String(&a.keyspace, pbft.MaxKeyspace)
+		c.String(&a.keyspace, message.MaxKeyspace)
 		c.Bytes(&a.head, maxHead)
 		a.rows.Code(c)
 	})

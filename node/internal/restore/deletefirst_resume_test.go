@@ -4,9 +4,9 @@ import (
 	"math"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // An earlier approval may have pages that an SSH agent cannot sign, which a new one must not inherit.

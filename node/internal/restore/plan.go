@@ -11,12 +11,12 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // signablePageBytes leaves room for the rest of a request that OpenSSH's agent signs before protocol 5. It must

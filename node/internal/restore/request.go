@@ -9,8 +9,9 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shard"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // KeyspaceRestore describes what Run takes from a backup.
@@ -83,8 +84,8 @@ func (r *KeyspaceRestore) names() (source, target string, err error) {
 	}
 	source, target = r.Keyspace, cmp.Or(r.As, r.Keyspace)
 	for _, name := range []string{source, target} {
-		if name == "" || len(name) > pbft.MaxKeyspace || name == string(pbft.ClusterKeyspace) {
-			return "", "", advice.Usage("see `tagma keyspace ls`", "a keyspace's name has 1 to %d bytes, and is not the reserved %q", pbft.MaxKeyspace, pbft.ClusterKeyspace)
+		if name == "" || len(name) > message.MaxKeyspace || name == string(pbft.ClusterKeyspace) {
+			return "", "", advice.Usage("see `tagma keyspace ls`", "a keyspace's name has 1 to %d bytes, and is not the reserved %q", message.MaxKeyspace, pbft.ClusterKeyspace)
 		} else if _, ok := shard.HomeOf(name); ok {
 			return "", "", advice.Usage("restore the whole table with --table", "keyspace %q belongs to a table", name)
 		}

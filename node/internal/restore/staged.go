@@ -8,10 +8,9 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // stagedDriver runs a staged restore, the protocol of clusters from version 4 on.
@@ -179,7 +178,7 @@ func (d *stagedDriver) replaceTarget(ctx context.Context, id wire.Digest) error 
 	case metFullDisks(err) && r.cancel(ctx) == nil:
 		return notRestored(makeRoom, "the disks have no space for both copies")
 	case err != nil && !r.pastUpload(ctx):
-		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target still serves its present data (" + causeOf(err) + ")",
+		return &client.Error{Outcome: client.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target still serves its present data (" + causeOf(err) + ")",
 			Next: "repeat the command with backup " + d.result.Backup + " to finish it; otherwise it cancels itself"}
 	}
 	// An upload also fails if the restore was cancelled, or another run has completed it. Group 0 knows which.
@@ -254,7 +253,7 @@ func (d *stagedDriver) noteSwitch(r *directory.StagedRestore) {
 
 // endsByItself is the error of a run that could not learn the outcome of its upload.
 func endsByItself(err error) error {
-	return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the upload has ended, and the cluster finishes or cancels the restore by itself (" + causeOf(err) + ")",
+	return &client.Error{Outcome: client.OutcomeUnknown, Err: err, Cause: "the upload has ended, and the cluster finishes or cancels the restore by itself (" + causeOf(err) + ")",
 		Next: "see `tagma events --kind recovery` for the outcome"}
 }
 

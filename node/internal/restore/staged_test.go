@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/wire"
 )
 
 var premises = []directory.RestorePremise{directory.NoPremise, directory.EmptyTarget, directory.SameAccess}

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/asowner"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 func TestNoRoomForTheDirectoryIsAFullDisk(t *testing.T) {

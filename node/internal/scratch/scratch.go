@@ -10,7 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // A scratch directory has a lock, which its process holds, and then gets the working directory.

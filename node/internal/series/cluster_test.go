@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/test/allocs"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func TestForeignBackupStopsRetentionWhereverItIs(t *testing.T) {

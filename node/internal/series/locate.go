@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // OpenBucket returns the store at a URL, which works until ctx ends, and the address of its server.

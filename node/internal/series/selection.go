@@ -7,7 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // Selection chooses the rows that a group's next layer needs, so that no others are fetched. It

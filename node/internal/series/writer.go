@@ -14,8 +14,8 @@ import (
 	"sync"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // Writer changes a series, and keeps other writers out until it is closed.
@@ -191,7 +191,7 @@ func explainReadBack(err error) error {
 // unconfirmed is the error of a backup whose index has been published.
 func (w *Writer) unconfirmed(name string, err error) error {
 	cause, _ := advice.Split(err)
-	return &advice.Error{Outcome: pbft.OutcomeUnknown, Err: err, Next: "take another backup, and see `tagma backup ls`",
+	return &advice.Error{Outcome: session.OutcomeUnknown, Err: err, Next: "take another backup, and see `tagma backup ls`",
 		Cause: fmt.Sprintf("%s was written, but could not be confirmed as complete: %s", w.Path(name), cause)}
 }
 

@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // remnantsDir lies in Store.Dir, and has the stores of its remnants.
@@ -20,7 +20,7 @@ const remnantsDir = "remnants"
 // Remnant is an open copy of the readable part of a damaged store.
 type Remnant struct {
 	Rows *storage.PebbleRows // nil once it is closed
-	Slot pbft.Seq            // whose state the store had saved; 0 if it does not tell
+	Slot message.Seq         // whose state the store had saved; 0 if it does not tell
 	path string
 
 	memory storage.PebbleOptions

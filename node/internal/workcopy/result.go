@@ -6,14 +6,14 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // Salvaged is the result of a backup, a restore or a recovery. Package node repeats the
@@ -23,7 +23,7 @@ type Salvaged struct {
 	Members   *placement.Configuration // that it had last
 	Survivors []*Survivor              // as the folders were given
 	Newest    *Survivor                // from whose state it goes on
-	State     pbft.Checkpoint          // with the slots that the others prove above it
+	State     message.Checkpoint       // with the slots that the others prove above it
 	Over      bool                     // members from which none of the folders has a state came after Members
 	Created   *client.Genesis          // of the cluster that Recover or Restore created, if any
 	Installed []string                 // the directories that got that genesis, relative to NewCluster.Dir
@@ -76,10 +76,10 @@ type Survivor struct {
 	Dir      string
 	Node     int
 	Epoch    uint64
-	Executed pbft.Seq // whose state it has; 0: none
-	Known    pbft.Seq // highest slot that its log speaks of
-	Replaced bool     // another node has its place in Salvaged.Members
-	Damaged  bool     // its log is, and may have told of more
+	Executed message.Seq // whose state it has; 0: none
+	Known    message.Seq // highest slot that its log speaks of
+	Replaced bool        // another node has its place in Salvaged.Members
+	Damaged  bool        // its log is, and may have told of more
 
 	Convicted bool // it has lied, so only what others have signed in its log counts
 	EmptyLog  bool // it may be a copy from before the node's first start, and so rules out no vote
@@ -94,7 +94,7 @@ type Choice struct {
 // GroupState is the state of one group in a backup or a recovery.
 type GroupState struct {
 	Group uint64
-	State pbft.Checkpoint
+	State message.Checkpoint
 }
 
 // Inspect describes the state that a source yields.
@@ -124,7 +124,7 @@ func (s *Salvaged) Protocol() int { return s.protocol }
 
 // Known is the highest slot that any survivor speaks of. If the state is of an
 // earlier one, what was ordered between them is lost.
-func (s *Salvaged) Known() (known pbft.Seq) {
+func (s *Salvaged) Known() (known message.Seq) {
 	for _, x := range s.Survivors {
 		known = max(known, x.Known)
 	}

@@ -5,16 +5,16 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // A Source yields a verified state. It makes its working copies in the empty directory
@@ -47,8 +47,8 @@ type State struct {
 	LostItems []string
 	LostData  []loss.Item
 	Chosen    []Choice
-	Empty     []uint64        // the groups in which ranges start without their data
-	Merged    pbft.Checkpoint // of group 0 before its part was rebuilt; zero if it was not
+	Empty     []uint64           // the groups in which ranges start without their data
+	Merged    message.Checkpoint // of group 0 before its part was rebuilt; zero if it was not
 
 	OnlyDamaged bool // a group's newest saved state was in no intact store, so its nodes may not get it back themselves
 	HasAllSlots bool // the survivors' logs have every acknowledged write, so only LostData keeps it from being Complete

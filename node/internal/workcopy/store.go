@@ -5,20 +5,20 @@ import (
 	"errors"
 	"path/filepath"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // RowsMemory bounds the memory of a store that is opened for a backup or a recovery. Those pass
@@ -146,7 +146,7 @@ func (x *Store) Open() (err error) {
 }
 
 // Seal makes the open store the durable first state of a group.
-func (x *Store) Seal() (state pbft.Checkpoint, err error) {
+func (x *Store) Seal() (state message.Checkpoint, err error) {
 	if state, err = x.Remains.Seal(); err == nil {
 		_, err = x.Rows.Flush()
 	}
@@ -164,10 +164,10 @@ func (x *Store) Output(s *directory.Snapshot, sources []*Store) salvage.Output {
 
 // SealCertified is Seal for a store whose every row must be what a quorum has certified.
 // If one is not, next is the operator's next step.
-func (x *Store) SealCertified(want pbft.Checkpoint, next string) error {
+func (x *Store) SealCertified(want message.Checkpoint, next string) error {
 	state, err := x.Remains.Seal()
 	if err == nil && (state.Seq != want.Seq || state.Time != want.Time || state.Root != want.Root) {
-		err = pbft.ErrUncertified
+		err = message.ErrUncertified
 	}
 	if err == nil && x.Trust == Untrusted {
 		err = x.Remains.Check()
@@ -230,7 +230,7 @@ func (x *Store) StartOver(empty bool) error {
 // Reach brings the store to the newest certified checkpoint that its records lead to. fresh
 // says that its rows are open, and still as they were copied.
 func (x *Store) Reach(logs *salvage.Logs, records datadir.Records, fresh bool) (salvage.Point, error) {
-	return logs.Reach(func(slot pbft.Seq) (_ *host.Remains, err error) {
+	return logs.Reach(func(slot message.Seq) (_ *host.Remains, err error) {
 		if !fresh {
 			err = x.StartOver(false)
 		}
@@ -242,7 +242,7 @@ func (x *Store) Reach(logs *salvage.Logs, records datadir.Records, fresh bool) (
 }
 
 // Edit changes the state of a closed store, and returns its new checkpoint.
-func (x *Store) Edit(change func(host.Plane) error) (state pbft.Checkpoint, err error) {
+func (x *Store) Edit(change func(host.Plane) error) (state message.Checkpoint, err error) {
 	defer func() { err = errors.Join(err, x.Close()) }()
 	if err := x.Open(); err != nil {
 		return state, err

@@ -6,14 +6,15 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // attack is one step of the hostile client. It is given a random group.
@@ -75,7 +76,7 @@ func (h *hostile) fetchState(g *directory.Group) {
 	h.attempt(g, control.EncodeOp(g.ID, &control.Backup{HoldMillis: directory.MaxHold}))
 	for _, n := range h.w.running() {
 		if r := n.core.Replica(g.ID); r != nil && !r.Host.Plane().Retired() {
-			h.send(pick(h.w, h.keys()...), []int{n.id}, (&pbft.StateFetch{Seq: r.Host.Stable(), Part: pbft.StateHead}).Frame(r.Config, 0))
+			h.send(pick(h.w, h.keys()...), []int{n.id}, (&message.StateFetch{Seq: r.Host.Stable(), Part: message.StateHead}).Frame(r.Config, 0))
 		}
 	}
 }
@@ -104,8 +105,8 @@ func (h *hostile) read(*directory.Group) {
 	w, by, op := h.w, pick(h.w, h.outsiders()...), h.operation(readAll(nil, h.unique()).Encode(), 0).bytes
 	name, g := h.target()
 	cfg := g.Config(w.first.Config)
-	h.send(by, g.Seats.Nodes, (&pbft.Read{Nonce: w.random.Uint64(), Full: pbft.FullFromAll, Keyspace: name, Ops: [][]byte{op}}).Frame(cfg))
-	h.send(by, g.Seats.Nodes, (&pbft.Watch{Nonce: w.random.Uint64(), Keyspace: name}).Frame(cfg))
+	h.send(by, g.Seats.Nodes, (&message.Read{Nonce: w.random.Uint64(), Full: message.FullFromAll, Keyspace: name, Ops: [][]byte{op}}).Frame(cfg))
+	h.send(by, g.Seats.Nodes, (&message.Watch{Nonce: w.random.Uint64(), Keyspace: name}).Frame(cfg))
 	h.submit(by, g, h.request(by, name, w.newSession(), op))
 	h.submit(by, g, h.request(by, pbft.ClusterKeyspace, w.newSession(), control.EncodeOp(g.ID, &control.ListKeyspaces{})))
 	by = pick(w, h.keys()...)
@@ -149,7 +150,7 @@ func (h *hostile) garble(g *directory.Group) {
 			h.send(by, g.Seats.Nodes, f)
 		}
 	}
-	header := wire.Header{Kind: uint8(w.random.IntN(int(pbft.KindNews) + 2)), Cluster: cfg.Cluster, Group: g.ID, Epoch: cfg.Epoch, Author: uint16(w.random.IntN(5))}
+	header := wire.Header{Kind: uint8(w.random.IntN(int(message.KindNews) + 2)), Cluster: cfg.Cluster, Group: g.ID, Epoch: cfg.Epoch, Author: uint16(w.random.IntN(5))}
 	h.send(h.writer, g.Seats.Nodes, wire.EncodeSigned(header, h.damage(make([]byte, pick(w, 48, 80))), h.writer.Sign))
 }
 
@@ -172,7 +173,7 @@ func (h *hostile) replay(g *directory.Group) {
 	if len(h.commands) == 0 {
 		return
 	}
-	m, err := pbft.Decode(w.first.Config, pick(w, h.commands...))
+	m, err := message.Decode(w.first.Config, pick(w, h.commands...))
 	w.check(err)
 	q, _ := m.Request()
 	q.Each(func(raw []byte) {

@@ -1,9 +1,9 @@
 package cluster
 
 import (
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // batchTimes compares the time of each batch of group 0 with the true time. Within the time bound,
@@ -23,14 +23,14 @@ func newBatchTimes(w *world) *batchTimes {
 
 // observe must be told every frame. A client is a nil node.
 func (b *batchTimes) observe(from *node, f *wire.Frame) {
-	switch pbft.Kind(f.Kind) {
-	case pbft.KindRequest:
+	switch message.Kind(f.Kind) {
+	case message.KindRequest:
 		b.noteRequest(f)
-	case pbft.Kind(control.Kind):
+	case message.Kind(control.Kind):
 		b.noteRelay(f)
-	case pbft.KindBatch:
+	case message.KindBatch:
 		b.noteBatch(f)
-	case pbft.KindCommit:
+	case message.KindCommit:
 		if !from.lies() {
 			b.checkCommit(f)
 		}
@@ -56,7 +56,7 @@ func (b *batchTimes) noteRelay(f *wire.Frame) {
 }
 
 func (b *batchTimes) noteBatch(f *wire.Frame) {
-	m, err := pbft.Decode(b.w.first.Config, f)
+	m, err := message.Decode(b.w.first.Config, f)
 	if _, known := b.batches[f.Digest()]; known || err != nil {
 		return
 	}
@@ -77,7 +77,7 @@ func (b *batchTimes) noteBatch(f *wire.Frame) {
 
 func (b *batchTimes) checkCommit(f *wire.Frame) {
 	w := b.w
-	m, err := pbft.Decode(w.first.Config, f)
+	m, err := message.Decode(w.first.Config, f)
 	w.require(err == nil, "a correct member has sent an invalid Commit: %v", err)
 	vote, _ := m.Vote()
 	if vote.Digest != (wire.Digest{}) { // the null batch has no time

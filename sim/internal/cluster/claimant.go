@@ -3,9 +3,9 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // claim is a way to lie about the state that an indexed read has seen.
@@ -32,21 +32,21 @@ func (a *rangeAudit) addClaimant(n *node, claims ...claim) {
 	a.claimants = append(a.claimants, &claimant{n, claims})
 }
 
-func (c *claimant) claimFor(a *pbft.ReadAnswer) claim {
+func (c *claimant) claimFor(a *message.ReadAnswer) claim {
 	return c.claims[a.Nonce%uint64(len(c.claims))]
 }
 
 // answer sends a lie in place of the node's own answer.
-func (c *claimant) answer(cfg *pbft.Config, to auth.PublicKey, own *pbft.ReadAnswer) {
-	w, lie := c.n.w, &pbft.ReadAnswer{Nonce: own.Nonce, Seq: own.Seq, Items: slices.Clone(own.Items[:len(own.Items)-1])}
+func (c *claimant) answer(cfg *message.Config, to auth.PublicKey, own *message.ReadAnswer) {
+	w, lie := c.n.w, &message.ReadAnswer{Nonce: own.Nonce, Seq: own.Seq, Items: slices.Clone(own.Items[:len(own.Items)-1])}
 	switch c.claimFor(own) {
 	case farClaim:
-		lie.Seq += pick[pbft.Seq](w, 1000, 1<<40)
+		lie.Seq += pick[message.Seq](w, 1000, 1<<40)
 		lie.Items[0].Version += pick[uint64](w, 1000, 1<<40)
 	case nearClaim:
-		lie.Seq += pbft.Seq(w.between(1, 4))
+		lie.Seq += message.Seq(w.between(1, 4))
 	case lowClaim:
-		lie.Seq -= min(lie.Seq, pick[pbft.Seq](w, 1, 5, 1<<40))
+		lie.Seq -= min(lie.Seq, pick[message.Seq](w, 1, 5, 1<<40))
 		lie.Items[0].Version -= pick[uint64](w, 0, 1)
 	case staleClaim: // only a replica's first answer counts, so an echo must overtake this one
 		w.after(tick, func() { c.send(cfg, to, own) })
@@ -63,7 +63,7 @@ func (c *claimant) answer(cfg *pbft.Config, to auth.PublicKey, own *pbft.ReadAns
 
 // forgeValue changes one bit of a long value in a page with row digests. It sends any other answer
 // as it is, so that the client does not suspect it early.
-func (c *claimant) forgeValue(cfg *pbft.Config, to auth.PublicKey, own *pbft.ReadAnswer) {
+func (c *claimant) forgeValue(cfg *message.Config, to auth.PublicKey, own *message.ReadAnswer) {
 	lie := *own
 	if page, ok := lie.CutPage(); ok {
 		c.n.w.Coverage[string(valueClaim)]++
@@ -79,7 +79,7 @@ func (c *claimant) forgeValue(cfg *pbft.Config, to auth.PublicKey, own *pbft.Rea
 }
 
 // overhear is told of each answer of a correct replica.
-func (c *claimant) overhear(cfg *pbft.Config, to auth.PublicKey, a *pbft.ReadAnswer) {
+func (c *claimant) overhear(cfg *message.Config, to auth.PublicKey, a *message.ReadAnswer) {
 	w := c.n.w
 	if slot, _ := a.SlotRead(); c.claimFor(a) == staleClaim && int(slot) < len(w.truth.ledger(cfg.Group).slots) {
 		w.Coverage[string(staleClaim)]++
@@ -87,7 +87,7 @@ func (c *claimant) overhear(cfg *pbft.Config, to auth.PublicKey, a *pbft.ReadAns
 	}
 }
 
-func (c *claimant) send(cfg *pbft.Config, to auth.PublicKey, a *pbft.ReadAnswer) {
+func (c *claimant) send(cfg *message.Config, to auth.PublicKey, a *message.ReadAnswer) {
 	if seat := slices.Index(cfg.Members, c.n.key); seat >= 0 {
 		c.n.w.net.send(c.n.key, to, a.Frame(cfg, seat))
 	}

@@ -5,14 +5,15 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // client drives a real session along a real route. Its operations have no deadline, so
@@ -21,11 +22,11 @@ type client struct {
 	w       *world
 	key     auth.PublicKey
 	space   *keyspace
-	session pbft.SessionID
+	session message.SessionID
 	table   *route.Table
 	path    *route.Path
-	core    *pbft.Client
-	effects pbft.ClientEffects
+	core    *session.Client
+	effects session.ClientEffects
 	open    map[uint64]*operation // by token
 	tokens  uint64
 	ticking bool
@@ -71,7 +72,7 @@ func (w *world) newClient(k *keyspace, s auth.Signer) *client {
 	c.table = route.NewTable(directory.NewCopy(w.founding, w.first, idealsig.Verifier{}), idealsig.Verifier{})
 	c.table.HasDirectory = protocol.Has(w.version, protocol.Directory)
 	c.path = c.table.Path(k.name)
-	c.core = pbft.NewClient(c.path.Group().Config, pbft.ClientDefaults(), s, k.name, c.session)
+	c.core = session.NewClient(c.path.Group().Config, session.ClientDefaults(), s, k.name, c.session)
 	if !protocol.Has(w.version, protocol.FlowControl) {
 		c.core.DisableBackoff()
 	}
@@ -92,13 +93,13 @@ func (w *world) user(k *keyspace) *client {
 	return w.newClient(k, s)
 }
 
-func (w *world) newSession() (id pbft.SessionID) {
+func (w *world) newSession() (id message.SessionID) {
 	binary.BigEndian.PutUint64(id[:], uint64(startWall+w.now))
 	binary.BigEndian.PutUint64(id[8:], w.random.Uint64())
 	return id
 }
 
-func (c *client) ticks() pbft.Ticks { return pbft.Ticks((c.w.now-c.process.lostTime())/tick + 1) }
+func (c *client) ticks() message.Ticks { return message.Ticks((c.w.now-c.process.lostTime())/tick + 1) }
 
 // close disconnects the client for good.
 func (c *client) close() {
@@ -179,7 +180,7 @@ func (c *client) step() {
 		w.hostile.overhear(c, s.Frame)
 		w.truth.ranges.asked(c, s.Frame)
 		for seat, member := range c.core.Config().Members {
-			if s.To == pbft.ToAll || s.To == seat {
+			if s.To == message.ToAll || s.To == seat {
 				w.net.send(c.key, member, s.Frame)
 			}
 		}
@@ -212,10 +213,10 @@ func (c *client) receive(from auth.PublicKey, f *wire.Frame) bool {
 		}
 	} else if f.Group != cfg.Group {
 		c.path.Stray(from)
-	} else if m, err := pbft.Decode(cfg, f); err == nil {
+	} else if m, err := message.Decode(cfg, f); err == nil {
 		c.onMessage(c.w.net.node(from), m)
 	} else if f.Epoch > cfg.Epoch {
-		c.w.net.send(c.key, from, (&pbft.Probe{}).Frame(cfg)) // the answer has the closings
+		c.w.net.send(c.key, from, (&message.Probe{}).Frame(cfg)) // the answer has the closings
 	}
 	for _, a := range c.effects.Accused {
 		c.w.require(c.w.net.node(cfg.Members[a.Replica]).liar != nil, "I6: a client accuses a correct member of group %d", cfg.Group)
@@ -224,18 +225,18 @@ func (c *client) receive(from auth.PublicKey, f *wire.Frame) bool {
 	return true
 }
 
-func (c *client) onMessage(from *node, m *pbft.Message) {
+func (c *client) onMessage(from *node, m *message.Message) {
 	cfg := c.core.Config()
 	member := slices.Index(cfg.Members, from.key)
 	if x, ok := m.Epochs(); ok {
 		c.table.Follow(cfg.Group, directory.Closings{First: x.First, List: x.Closings})
 	} else if x, ok := m.Reply(); ok {
-		c.w.require(from.liar != nil || x.Status != pbft.Denied, "I3: node %d definitely denied a request that a later policy may allow", from.id)
+		c.w.require(from.liar != nil || x.Status != message.Denied, "I3: node %d definitely denied a request that a later policy may allow", from.id)
 		c.core.Receive(member, x, &c.effects)
 	} else if x, ok := m.News(); ok {
 		c.core.ReceiveNews(member, x, &c.effects)
 	} else if x, ok := m.ReadAnswer(); ok {
-		if from.liar == nil && len(x.Items) > 0 && x.Items[0].Kind == pbft.ReadRows {
+		if from.liar == nil && len(x.Items) > 0 && x.Items[0].Kind == message.ReadRows {
 			s := c.w.truth.ledger(cfg.Group).states[x.Seq]
 			_, served := s.Serves(c.space.name)
 			c.w.require(served, "I12: node %d answered a read of %s, which group %d does not serve", from.id, c.space.name, cfg.Group)
@@ -245,7 +246,7 @@ func (c *client) onMessage(from *node, m *pbft.Message) {
 	}
 }
 
-func (c *client) complete(done pbft.Completion) {
+func (c *client) complete(done session.Completion) {
 	w, k, o := c.w, c.space, c.open[done.Token]
 	if c.path.Answered(); done.Token == watchToken {
 		w.require(done.Version <= k.revision(), "I8: a watch of %s reports a revision that does not exist", k.name)
@@ -259,10 +260,10 @@ func (c *client) complete(done pbft.Completion) {
 	delete(c.open, done.Token)
 	k.reads = slices.DeleteFunc(k.reads, func(x *operation) bool { return x == o })
 	switch o.done, o.result, o.version = true, done.Result, done.Version; {
-	case done.Status == pbft.NoSpace, done.Status == pbft.OverQuota && (w.truth.commits != nil || len(w.truth.dir.Policy.Quotas) > 0):
+	case done.Status == message.NoSpace, done.Status == message.OverQuota && (w.truth.commits != nil || len(w.truth.dir.Policy.Quotas) > 0):
 		o.refused = true
 		w.require(o.executed == nil, "I3: an operation on %s was refused after it executed", k.name)
-	case done.Outcome != pbft.OutcomeDone:
+	case done.Outcome != session.OutcomeDone:
 		w.fail("I3: a request to %q that may still execute ended with status %v", k.name, done.Status)
 	case done.Read && o.indexed != nil && o.indexed.stale != nil:
 		o.indexed.stale.check(o.indexed, done)

@@ -6,11 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 // clientProcess is what the sessions of one real client share (client/internal/conn): a key, a route table, two
@@ -21,10 +22,10 @@ type clientProcess struct {
 	writer, reader *teller
 
 	table     *route.Table // nil before the first session
-	timings   map[*pbft.Config]*pbft.Timing
-	recencies map[uint64]*pbft.Recency // by group
-	discards  uint64                   // commits that lacked the reply to a part
-	distances []millis                 // by node ID: what its frames take beyond the network's delay
+	timings   map[*message.Config]*session.Timing
+	recencies map[uint64]*session.Recency // by group
+	discards  uint64                      // commits that lacked the reply to a part
+	distances []millis                    // by node ID: what its frames take beyond the network's delay
 
 	resumesAt millis   // when its last pause ends
 	backlog   []func() // of that pause, in order
@@ -38,7 +39,7 @@ type clientProcess struct {
 
 func (b *bank) newProcess(distances []millis) *clientProcess {
 	p := &clientProcess{w: b.w, writer: b.newTeller(), reader: b.newTeller(), distances: distances,
-		timings: map[*pbft.Config]*pbft.Timing{}, recencies: map[uint64]*pbft.Recency{}, answered: map[uint64]quorum.Set{}}
+		timings: map[*message.Config]*session.Timing{}, recencies: map[uint64]*session.Recency{}, answered: map[uint64]quorum.Set{}}
 	p.reader.signer = p.writer.signer
 	p.reader.process, p.writer.process = p, p
 	return p
@@ -59,16 +60,16 @@ func (p *clientProcess) adopt(c *client) {
 }
 
 // share gives a session what it has in common with the others of its group.
-func (p *clientProcess) share(core *pbft.Client) {
+func (p *clientProcess) share(core *session.Client) {
 	if p == nil {
 		return
 	}
 	cfg := core.Config()
 	if p.timings[cfg] == nil {
-		p.timings[cfg] = new(pbft.Timing)
+		p.timings[cfg] = new(session.Timing)
 	}
 	if p.recencies[cfg.Group] == nil {
-		p.recencies[cfg.Group] = new(pbft.Recency)
+		p.recencies[cfg.Group] = new(session.Recency)
 	}
 	core.ShareTiming(p.timings[cfg])
 	core.ShareRecency(p.recencies[cfg.Group])
@@ -88,9 +89,9 @@ func (p *clientProcess) lostTime() millis {
 }
 
 // staleness describes a read that begins now.
-func (p *clientProcess) staleness(maxAge millis) pbft.Staleness {
-	s := pbft.Staleness{MaxAge: pbft.AnyAge, Era: p.table.Generation() + p.discards}
-	s.Began = pbft.Instant{Monotonic: duration(p.w.now - p.stood), Wall: duration(startWall + p.w.now - p.setBack)}
+func (p *clientProcess) staleness(maxAge millis) session.Staleness {
+	s := session.Staleness{MaxAge: session.AnyAge, Era: p.table.Generation() + p.discards}
+	s.Began = session.Instant{Monotonic: duration(p.w.now - p.stood), Wall: duration(startWall + p.w.now - p.setBack)}
 	if maxAge != anyAge {
 		s.MaxAge = duration(maxAge)
 	}
@@ -142,7 +143,7 @@ func (p *clientProcess) whenAwake(do func()) {
 
 func (p *clientProcess) receive(from auth.PublicKey, f *wire.Frame) bool {
 	n := p.w.net.node(from)
-	if c := p.deafTo; c != nil && pbft.Kind(f.Kind) == pbft.KindReply && bytes.HasPrefix(f.Body, c.session[:]) {
+	if c := p.deafTo; c != nil && message.Kind(f.Kind) == message.KindReply && bytes.HasPrefix(f.Body, c.session[:]) {
 		return true
 	}
 	p.w.after(p.distances[n.id], func() { p.whenAwake(func() { p.deliver(n, f) }) })
@@ -150,7 +151,7 @@ func (p *clientProcess) receive(from auth.PublicKey, f *wire.Frame) bool {
 }
 
 func (p *clientProcess) deliver(from *node, f *wire.Frame) {
-	if g := p.table.Group(f.Group); g != nil && pbft.Kind(f.Kind) == pbft.KindReadAnswer && len(f.Body) > 8 {
+	if g := p.table.Group(f.Group); g != nil && message.Kind(f.Kind) == message.KindReadAnswer && len(f.Body) > 8 {
 		nonce := binary.BigEndian.Uint64(f.Body)
 		nodes := p.answered[nonce]
 		nodes.Add(from.id)
@@ -163,12 +164,12 @@ func (p *clientProcess) deliver(from *node, f *wire.Frame) {
 }
 
 // countFirstRounds is told of what a session sends in one step.
-func (p *clientProcess) countFirstRounds(cfg *pbft.Config, sends []pbft.Send) {
+func (p *clientProcess) countFirstRounds(cfg *message.Config, sends []message.Send) {
 	if p == nil {
 		return
 	}
 	for _, s := range sends {
-		if pbft.Kind(s.Frame.Kind) != pbft.KindRead {
+		if message.Kind(s.Frame.Kind) != message.KindRead {
 			continue
 		}
 		nonce := binary.BigEndian.Uint64(s.Frame.Body)
@@ -176,7 +177,7 @@ func (p *clientProcess) countFirstRounds(cfg *pbft.Config, sends []pbft.Send) {
 			continue
 		}
 		p.answered[nonce] = 0
-		copies := slices.DeleteFunc(slices.Clone(sends), func(other pbft.Send) bool { return other.Frame != s.Frame })
+		copies := slices.DeleteFunc(slices.Clone(sends), func(other message.Send) bool { return other.Frame != s.Frame })
 		if len(copies) == cfg.Size().Quorum() {
 			p.w.Coverage["first rounds of a quorum"]++
 		}

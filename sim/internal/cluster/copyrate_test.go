@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const copyPage = 64 << 10
@@ -27,7 +27,7 @@ func (w *world) copyingCluster(stored ...int) {
 // watchCopies calls sent for each frame of a background copy.
 func (w *world) watchCopies(sent func(from *node, bytes int)) {
 	w.net.drop = func(from, _ *node, f *wire.Frame) bool {
-		if pbft.Kind(f.Kind) == pbft.KindStateBlob || carries(f, &control.Page{}) || carries(f, &control.Relay{}) && len(f.Body) > 8<<10 {
+		if message.Kind(f.Kind) == message.KindStateBlob || carries(f, &control.Page{}) || carries(f, &control.Relay{}) && len(f.Body) > 8<<10 {
 			sent(from, len(f.Raw()))
 		}
 		return false

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // restartAndAwaitLinks restarts some nodes together, and requires which of them then stay unready.

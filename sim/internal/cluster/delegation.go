@@ -3,10 +3,10 @@ package cluster
 import (
 	"crypto/sha256"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // cardKey is an operator's key on a smart card. From protocol 5 on, a temporary key signs its requests.

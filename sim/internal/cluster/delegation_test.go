@@ -4,12 +4,13 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // fixedDelegation signs requests with a temporary key, whatever the delegation says.
@@ -47,14 +48,14 @@ func (w *world) requireRuns(want bool, what string, p *directory.Proposal, from 
 
 func (w *world) requireRequestRuns(want bool, what string, s auth.Signer) {
 	p, op := w.harmlessSubmit()
-	q := pbft.NewRequest(w.first.Config, s, pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{op})
+	q := message.NewRequest(w.first.Config, s, message.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{op})
 	w.requireRuns(want, "a request with "+what, p, s, func(*node) *wire.Frame { return q.Frame() })
 }
 
 // requireForwardRuns has s sign only the envelope for a coordinator, around a request of its owner.
 func (w *world) requireForwardRuns(want bool, what string, s auth.Signer) {
 	p, op := w.harmlessSubmit()
-	q := pbft.NewRequest(w.first.Config, s.(fixedDelegation).Signer, pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{op})
+	q := message.NewRequest(w.first.Config, s.(fixedDelegation).Signer, message.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{op})
 	w.requireRuns(want, "a forwarded frame with "+what, p, s, func(n *node) *wire.Frame {
 		return control.Packet{Body: control.NewForward(s, n.key, q.Frame())}.Frame(w.cluster())
 	})

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // continents has the round trips between four zones.
@@ -37,11 +37,11 @@ func (w *world) foundApart(roundTrips [][]millis) *client {
 }
 
 // countFrames counts by kind what the nodes send each other from now on.
-func (w *world) countFrames() map[pbft.Kind]int {
-	counts := map[pbft.Kind]int{}
+func (w *world) countFrames() map[message.Kind]int {
+	counts := map[message.Kind]int{}
 	w.net.drop = func(from, to *node, f *wire.Frame) bool {
 		if from != nil && to != nil {
-			counts[pbft.Kind(f.Kind)]++
+			counts[message.Kind(f.Kind)]++
 		}
 		return false
 	}
@@ -98,7 +98,7 @@ func TestDistantReplicasRepeatNothing(t *testing.T) {
 					u.do(increment)
 					w.sleep(3 * second) // for a checkpoint
 				}
-				w.require(sent[pbft.KindStatus] == 0 && sent[pbft.KindPrepare] == puts*3*3 && sent[pbft.KindCommit] == puts*4*3,
+				w.require(sent[message.KindStatus] == 0 && sent[message.KindPrepare] == puts*3*3 && sent[message.KindCommit] == puts*4*3,
 					"%d puts took these frames, by kind: %v", puts, sent)
 			})
 		})
@@ -111,8 +111,8 @@ func TestSlowMemberDoesNotDelayRetransmissions(t *testing.T) {
 		u := w.foundApart([][]millis{{0, 0, 0, 450}, {0, 0, 0, 450}, {0, 0, 0, 450}, {450, 450, 450, 0}})
 		asked := false
 		w.net.drop = func(from, to *node, f *wire.Frame) bool {
-			asked = asked || from == w.nodes[1] && pbft.Kind(f.Kind) == pbft.KindStatus
-			return to == w.nodes[1] && pbft.Kind(f.Kind) == pbft.KindCommit && !asked
+			asked = asked || from == w.nodes[1] && message.Kind(f.Kind) == message.KindStatus
+			return to == w.nodes[1] && message.Kind(f.Kind) == message.KindCommit && !asked
 		}
 		u.begin(increment)
 		w.within(150, "a replica to ask for the votes that it has lost", func() bool { return asked })
@@ -126,7 +126,7 @@ func TestDistantReplicaFetchesARequestOnce(t *testing.T) {
 		runScript(t, func(w *world) {
 			u, copies := w.foundApart(evenlyApart(300)), 0
 			w.net.drop = func(from, to *node, f *wire.Frame) bool {
-				request := to == w.nodes[3] && pbft.Kind(f.Kind) == pbft.KindRequest
+				request := to == w.nodes[3] && message.Kind(f.Kind) == message.KindRequest
 				if request && from != nil {
 					copies++
 				}

@@ -3,9 +3,9 @@ package cluster
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // followFences looks at the fences of a group's keyspaces after a slot. A fence means an abort, and

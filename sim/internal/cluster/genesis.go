@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // setup describes the cluster that a scenario starts with.
@@ -19,15 +20,15 @@ type setup struct {
 	groups    [][]int // their nodes; they own equal shares
 	large     bool    // it has the planner's groups, and only the nodes of group 0 start before release
 	keyspaces int
-	clients   int      // keys; 0: founderClients
-	delegates int      // further keys, which may act for any user
-	settings  []string // names and values, alternating
-	legacy    bool     // founded with protocol 1
-	version   int      // of the protocol, unless legacy; 0: the newest
-	skew      millis   // between clocks, at most
-	expiry    millis   // of sessions; 0: the default
-	interval  pbft.Seq // slots between checkpoints; 0: 16
-	custom    *custom  // nil: the key-value machine
+	clients   int         // keys; 0: founderClients
+	delegates int         // further keys, which may act for any user
+	settings  []string    // names and values, alternating
+	legacy    bool        // founded with protocol 1
+	version   int         // of the protocol, unless legacy; 0: the newest
+	skew      millis      // between clocks, at most
+	expiry    millis      // of sessions; 0: the default
+	interval  message.Seq // slots between checkpoints; 0: 16
+	custom    *custom     // nil: the key-value machine
 
 	machineVersion int // in the genesis, and the only one that the first program has; 0: 1
 }
@@ -85,12 +86,12 @@ func (w *world) found(s setup) {
 		f.Groups = planner.Layout(f.Nodes, len(firstFour))
 	}
 	w.check(f.Check())
-	params := pbft.Defaults()
+	params := message.Defaults()
 	params.Window, params.Interval = 8, cmp.Or(s.interval, 16)
 	params.Log = 2 * params.Interval
 	w.variation.varyParams(&params)
 	w.founding = f
-	w.first = directory.Origin{Members: f.FirstEpoch().Members}.Epoch(&pbft.Config{Cluster: wire.Digest(w.newKey().Key), Params: params}, 0)
+	w.first = directory.Origin{Members: f.FirstEpoch().Members}.Epoch(&message.Config{Cluster: wire.Digest(w.newKey().Key), Params: params}, 0)
 	w.truth = newTruth(w)
 	for i := range s.keyspaces {
 		w.truth.addKeyspace(f.Groups[(i+1)%len(f.Groups)])

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 )
 

@@ -6,15 +6,16 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -34,11 +35,11 @@ type hostile struct {
 
 	left      int // steps
 	pause     millis
-	overheard []*wire.Frame           // requests of other clients, oldest first
-	commands  []*wire.Frame           // likewise, of the operator
-	doomed    map[pbft.SessionID]bool // its requests that must be refused
-	forged    map[wire.Digest]bool    // its proposals
-	rivals    [][2]*operation         // that have shared a session and a number
+	overheard []*wire.Frame              // requests of other clients, oldest first
+	commands  []*wire.Frame              // likewise, of the operator
+	doomed    map[message.SessionID]bool // its requests that must be refused
+	forged    map[wire.Digest]bool       // its proposals
+	rivals    [][2]*operation            // that have shared a session and a number
 }
 
 // withHostileClient adds one to a scenario.
@@ -48,7 +49,7 @@ func withHostileClient(script func(*world)) func(*world) {
 			return idealsig.Signer{Key: sha256.Sum256(fmt.Append(nil, w.seed, name))}
 		}
 		w.hostile = &hostile{w: w, writer: key("writer"), reader: key("reader"), confined: key("confined"), stranger: key("stranger"),
-			left: hostileSteps, doomed: map[pbft.SessionID]bool{}, forged: map[wire.Digest]bool{}}
+			left: hostileSteps, doomed: map[message.SessionID]bool{}, forged: map[wire.Digest]bool{}}
 		script(w)
 	}
 }
@@ -130,7 +131,7 @@ func (h *hostile) checkHead(head *directory.Head) {
 
 // overhear is told of each frame that a correct client sends. h may be nil.
 func (h *hostile) overhear(c *client, f *wire.Frame) {
-	if h == nil || pbft.Kind(f.Kind) != pbft.KindRequest {
+	if h == nil || message.Kind(f.Kind) != message.KindRequest {
 		return
 	}
 	list := &h.overheard
@@ -159,8 +160,8 @@ func (h *hostile) submit(from auth.Signer, g *directory.Group, request *wire.Fra
 	}
 }
 
-func (h *hostile) request(by auth.Signer, keyspace []byte, session pbft.SessionID, op []byte) *wire.Frame {
-	return pbft.NewRequest(h.w.first.Config, by, pbft.Request{Keyspace: keyspace, Session: session, Number: 1}, [][]byte{op}).Frame()
+func (h *hostile) request(by auth.Signer, keyspace []byte, session message.SessionID, op []byte) *wire.Frame {
+	return message.NewRequest(h.w.first.Config, by, message.Request{Keyspace: keyspace, Session: session, Number: 1}, [][]byte{op}).Frame()
 }
 
 // attempt submits an operation of the cluster keyspace that must be refused.
@@ -184,27 +185,27 @@ func (l hostileLink) receive(from auth.PublicKey, f *wire.Frame) bool {
 	p, _ := control.Decode(w.cluster(), f)
 	proof, _ := p.Body.(*control.Proof)
 	w.require(!carries(f, &control.Page{}), "access: node %d gave a client a page of a move", n.id)
-	w.require(pbft.Kind(f.Kind) != pbft.KindStateBlob, "access: node %d gave its state to a client without the backup right", n.id)
+	w.require(message.Kind(f.Kind) != message.KindStateBlob, "access: node %d gave its state to a client without the backup right", n.id)
 	w.require(proof == nil || proof.Status != control.Proven, "access: node %d gave a proof to a client without that right", n.id)
 	r := n.replica(f.Group)
 	if r == nil || r.cfg == nil {
 		return true
 	}
-	if m, err := pbft.Decode(r.cfg, f); err == nil {
+	if m, err := message.Decode(r.cfg, f); err == nil {
 		l.checkAnswer(n, m)
 	}
 	return true
 }
 
-func (l hostileLink) checkAnswer(n *node, m *pbft.Message) {
+func (l hostileLink) checkAnswer(n *node, m *message.Message) {
 	w := l.w
 	outsider := slices.ContainsFunc(l.outsiders(), func(s auth.Signer) bool { return s.Public() == l.key })
 	if x, ok := m.ReadAnswer(); ok && outsider {
-		w.require(len(x.Items) == 0 || x.Items[0].Kind != pbft.ReadRows, "access: node %d answered a read that it must deny", n.id)
+		w.require(len(x.Items) == 0 || x.Items[0].Kind != message.ReadRows, "access: node %d answered a read that it must deny", n.id)
 	} else if _, ok := m.News(); ok {
 		w.require(!outsider, "access: node %d answered a watch that it must deny", n.id)
-	} else if x, ok := m.Reply(); ok && x.Status == pbft.Done && x.Full {
-		results, err := pbft.DecodeResults(x.Result, 1)
+	} else if x, ok := m.Reply(); ok && x.Status == message.Done && x.Full {
+		results, err := message.DecodeResults(x.Result, 1)
 		w.check(err)
 		w.require(!l.doomed[x.Session] || !succeeded(results[0]), "access: group %d accepted a forged operation", m.Frame.Group)
 		w.require(!outsider || !slices.ContainsFunc(w.truth.spaces, func(k *keyspace) bool { return bytes.Contains(results[0], k.name) }),

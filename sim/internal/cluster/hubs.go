@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/sim/internal/heapwalk"
 )
@@ -18,8 +18,8 @@ type hubAudit struct {
 }
 
 func newHubAudit() hubAudit {
-	a := hubAudit{found: new(*subscription.Hub), hubs: map[*host.Host]*subscription.Hub{}, sizer: heapwalk.New("host", "kv", "internal/state/events"),
-		finder: heapwalk.New("host/internal", "host.localState", "host.Options", "internal/cluster", "internal/server", "pbft", "sim", "wire")}
+	a := hubAudit{found: new(*subscription.Hub), hubs: map[*host.Host]*subscription.Hub{}, sizer: heapwalk.New("internal/host", "kv", "internal/state/events"),
+		finder: heapwalk.New("internal/host/exec", "internal/host.localState", "internal/host.Options", "internal/cluster", "internal/server", "internal/pbft", "internal/session", "sim", "internal/base/wire")}
 	heapwalk.On(a.finder, func(h *subscription.Hub) bool {
 		*a.found = h
 		return false

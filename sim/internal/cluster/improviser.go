@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/fields"
 	"github.com/tagma-db/tagma/sim/internal/unscripted"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -54,7 +54,7 @@ type improviser struct {
 // improvisedSeat makes the consensus messages of one group.
 type improvisedSeat struct {
 	*unscripted.Liar
-	cfg *pbft.Config
+	cfg *message.Config
 }
 
 type overheard struct {
@@ -74,7 +74,7 @@ func (w *world) improvise(n *node) {
 }
 
 // enter is told of each epoch in which the node has a seat. a may be nil.
-func (a *improviser) enter(cfg *pbft.Config, seat int) {
+func (a *improviser) enter(cfg *message.Config, seat int) {
 	if a == nil {
 		return
 	}
@@ -131,7 +131,7 @@ func (a *improviser) distort(f *wire.Frame) *wire.Frame {
 	case f.Kind == control.Kind:
 		return a.rewrite(f, true)
 	case s != nil:
-		a.note("consensus messages", pbft.Kind(f.Kind).String())
+		a.note("consensus messages", message.Kind(f.Kind).String())
 		return s.Alter(a.dice, f)
 	}
 	return f
@@ -161,7 +161,7 @@ func (a *improviser) invent() {
 	if s := a.seats[a.dice.Uint64N(w.truth.dir.Head.NextGroup)]; s != nil && a.dice.oneIn(2) {
 		frames := s.Invent(a.dice)
 		for _, f := range frames {
-			a.note("consensus messages", "an additional "+pbft.Kind(f.Kind).String())
+			a.note("consensus messages", "an additional "+message.Kind(f.Kind).String())
 		}
 		a.spread(s.cfg.Members, frames...)
 	} else if len(a.heard) > 0 {
@@ -201,8 +201,8 @@ func (a *improviser) rewrite(f *wire.Frame, change bool) *wire.Frame {
 			a.changeOperation(op)
 			change = false
 		}
-		own := pbft.Request{Keyspace: q.Keyspace, Session: q.Session, Number: q.Number, Acked: q.Acked}
-		p.Body = &control.Relay{Request: pbft.NewRequest(w.first.Config, a.n.signer(), own, [][]byte{control.EncodeOp(p.Group, op)}).Frame().Raw()}
+		own := message.Request{Keyspace: q.Keyspace, Session: q.Session, Number: q.Number, Acked: q.Acked}
+		p.Body = &control.Relay{Request: message.NewRequest(w.first.Config, a.n.signer(), own, [][]byte{control.EncodeOp(p.Group, op)}).Frame().Raw()}
 	}
 	if change {
 		a.note(fmt.Sprintf("%T", p.Body), a.mutator.Mutate(a.dice, &p))

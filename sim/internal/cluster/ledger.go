@@ -7,13 +7,14 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
 // A row's key is the hash of its keyspace, a part and the rest; see package host.
@@ -47,7 +48,7 @@ func newLedger(w *world, id uint64) *ledger {
 }
 
 func (l *ledger) load() *group.State {
-	return group.Load(&group.Env{Control: l.own, Epoch: directory.Epoch{Config: &pbft.Config{Cluster: l.w.cluster(), Group: l.id}}}, l.w.founding)
+	return group.Load(&group.Env{Control: l.own, Epoch: directory.Epoch{Config: &message.Config{Cluster: l.w.cluster(), Group: l.id}}}, l.w.founding)
 }
 
 func (l *ledger) state() *group.State { return l.states[len(l.states)-1] }

@@ -6,12 +6,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // liar makes a node Byzantine in the control plane and, with a behaviour of package sim,
@@ -151,7 +152,7 @@ func (a *liar) witness(id uint64) {
 // state submits an operation to a group in which the liar has a seat.
 func (a *liar) state(r *replica, x control.Op) {
 	n, w, id := a.n, a.n.w, r.id
-	q := pbft.NewRequest(r.cfg, n.signer(), pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{control.EncodeOp(id, x)})
+	q := message.NewRequest(r.cfg, n.signer(), message.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{control.EncodeOp(id, x)})
 	f := control.Packet{Group: id, Body: &control.Relay{Request: q.Frame().Raw()}}.Frame(w.cluster())
 	for _, member := range r.cfg.Members {
 		w.net.send(n.key, member, f)

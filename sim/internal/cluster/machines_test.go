@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // atFirstTally founds two groups on nodes 0 to 4, and gives all six nodes a program with versions 1 and 2.

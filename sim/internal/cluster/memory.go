@@ -3,13 +3,13 @@ package cluster
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/heapwalk"
 	"github.com/tagma-db/tagma/sim/internal/holdings"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // A node's memory is walked at the end of a run, and after so many rounds or bytes from liars.
@@ -31,8 +31,8 @@ const proofsPerSeat = 5
 const inPlane = "internal/server/multihost."
 
 // outsidePlane are the hosts, the driver, and what a quorum has certified.
-var outsidePlane = []string{"host", "sim", "placement", inPlane + "Options", inPlane + "Joined", inPlane + "executed",
-	"internal/cluster/directory.Copy", "internal/cluster/directory.Epoch", "pbft/internal/message.Config", "pbft/internal/message.Stable"}
+var outsidePlane = []string{"internal/host", "sim", "internal/cluster/placement", inPlane + "Options", inPlane + "Joined", inPlane + "executed",
+	"internal/cluster/directory.Copy", "internal/cluster/directory.Epoch", "internal/pbft/message.Config", "internal/pbft/message.Stable"}
 
 // buffers are the types of package multihost that have a bound of their own: the pages of moves, the
 // notices of unknown transactions, unverified rows of the directory, and the routes of coordinated calls.
@@ -69,7 +69,7 @@ func newMemoryAudit() *memoryAudit {
 func (m *memoryAudit) walker(without ...string) *heapwalk.Walker {
 	w := heapwalk.New(slices.Concat(outsidePlane, without)...)
 	heapwalk.On(w, func(r *multihost.Replica) bool { return r.Host != nil }) // else it holds only its own log
-	heapwalk.On(w, func(q *pbft.Request) bool { return q.Client != m.n.key })
+	heapwalk.On(w, func(q *message.Request) bool { return q.Client != m.n.key })
 	heapwalk.On(w, func(*directory.LieProof) bool {
 		m.proofs++
 		return false

@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // endpoint is a node or a client.
@@ -134,16 +134,16 @@ func tagOf(f *wire.Frame) uint8 {
 }
 
 // relayed returns the request in a Relay and its operation. Each is nil if the packet has no valid one.
-func (w *world) relayed(p control.Packet) (q *pbft.Request, op control.Op) {
+func (w *world) relayed(p control.Packet) (q *message.Request, op control.Op) {
 	relay, ok := p.Body.(*control.Relay)
 	if !ok {
 		return nil, nil
 	}
 	f, err := wire.Decode(relay.Request)
-	if err != nil || pbft.Kind(f.Kind) != pbft.KindRequest {
+	if err != nil || message.Kind(f.Kind) != message.KindRequest {
 		return nil, nil
 	}
-	if m, err := pbft.Decode(w.first.Config, f); err == nil {
+	if m, err := message.Decode(w.first.Config, f); err == nil {
 		q, _ = m.Request()
 		q.Each(func(raw []byte) { op, _ = control.DecodeOp(p.Group, raw) })
 	}

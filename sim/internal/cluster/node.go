@@ -6,18 +6,18 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 	"github.com/tagma-db/tagma/sim/internal/unscripted"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // node drives a multihost.Node for one key. A new key makes a new node.
@@ -241,7 +241,7 @@ func (n *node) schedule(delay millis) {
 }
 
 func (n *node) begin() {
-	n.core.Begin(pbft.Ticks((max(n.w.now, n.resumesAt)-n.started)/tick+1), n.wall(), n.full)
+	n.core.Begin(message.Ticks((max(n.w.now, n.resumesAt)-n.started)/tick+1), n.wall(), n.full)
 	n.core.SetBusy(n.w.seed >= scriptedSeeds && (n.w.seed+uint64(n.id))%2 == 0, n.w.seed >= scriptedSeeds && n.w.seed%3 == 0)
 	n.w.variation.chooseTimes(n)
 }
@@ -257,7 +257,7 @@ func (n *node) round() {
 		return
 	}
 	n.w.check(n.core.Err())
-	if why := n.core.Halted(); why != pbft.ReasonNone {
+	if why := n.core.Halted(); why != message.ReasonNone {
 		n.halt(why)
 		return
 	}
@@ -326,9 +326,9 @@ func (n *node) truncate() {
 }
 
 // halt ends a key's life. After a rotation, the next key takes over the stores.
-func (n *node) halt(why pbft.Reason) {
+func (n *node) halt(why message.Reason) {
 	w := n.w
-	w.require(why == pbft.ReasonReplaced || n.liar != nil, "halt: correct node %d stopped: %s", n.id, why)
+	w.require(why == message.ReasonReplaced || n.liar != nil, "halt: correct node %d stopped: %s", n.id, why)
 	saved := n.core.Directory().Export()
 	n.gone = true
 	if n.crash(); n.nextKey != nil && w.truth.dir.Nodes[n.id].Key != n.key {
@@ -371,7 +371,7 @@ func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 		n.w.truth.checkKind(n, f)
 		n.w.truth.noteTraffic(f)
 		n.w.tenant.sent(to, f)
-		if r := n.replica(f.Group); r != nil && pbft.IsTentative(f) {
+		if r := n.replica(f.Group); r != nil && message.IsTentative(f) {
 			n.w.check(r.rehearsal.answered(r.cfg, f))
 		}
 	}
@@ -381,7 +381,7 @@ func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 }
 
 // Open implements multihost.Driver.
-func (n *node) Open(first *pbft.Config) (multihost.Resources, error) {
+func (n *node) Open(first *message.Config) (multihost.Resources, error) {
 	id := first.Group
 	if n.replica(id) != nil {
 		return nil, fmt.Errorf("node %d opened the store of group %d twice", n.id, id)

@@ -7,9 +7,9 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 )
 
@@ -148,7 +148,7 @@ func (w *world) replaceDirectly(id int) {
 	key := w.newKey()
 	w.truth.verdicts.released[id] = true
 	w.check(placement.ParseResult(w.order(placement.Sign(w.cluster(), w.first.Members.Replace(id, identity(id, key.Key).Node), w.operators[0], nil))))
-	var chain []*pbft.Closing
+	var chain []*message.Closing
 	w.await("the next epoch", func() bool {
 		return slices.ContainsFunc(w.running(), func(n *node) bool {
 			if r := n.core.Replica(0); r != nil && n.id != id && n.liar == nil {

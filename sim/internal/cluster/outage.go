@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Random faults end before the simulator asks for progress, so they cannot show that a group works without
@@ -112,12 +112,12 @@ func (o *outage) beginAfterHeadStart(laggards []int, missed func(*wire.Frame) bo
 }
 
 func concludesEpoch(f *wire.Frame) bool {
-	kind := pbft.Kind(f.Kind)
-	return kind == pbft.KindCheckpoint || kind == pbft.KindEpochs || kind == pbft.KindStatus || carries(f, &control.Checkpoint{})
+	kind := message.Kind(f.Kind)
+	return kind == message.KindCheckpoint || kind == message.KindEpochs || kind == message.KindStatus || carries(f, &control.Checkpoint{})
 }
 
 func concludesSlot(f *wire.Frame) bool {
-	return pbft.Kind(f.Kind) == pbft.KindCommit || pbft.Kind(f.Kind) == pbft.KindStatus
+	return message.Kind(f.Kind) == message.KindCommit || message.Kind(f.Kind) == message.KindStatus
 }
 
 func (o *outage) begin() {

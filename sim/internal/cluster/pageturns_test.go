@@ -5,11 +5,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -167,7 +167,7 @@ func TestSlowPrimaryIsReplacedAfterAMove(t *testing.T) {
 		w.settle()
 		writer, views, resending := w.user(k), w.Coverage["view left"], false
 		w.net.drop = func(from, to *node, f *wire.Frame) bool {
-			if resending || from == nil || to == nil || from.id < 4 || pbft.Kind(f.Kind) != pbft.KindPrePrepare {
+			if resending || from == nil || to == nil || from.id < 4 || message.Kind(f.Kind) != message.KindPrePrepare {
 				return false
 			}
 			w.after(150, func() {

@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // rangeAudit checks the indexed reads of one keyspace [I8]. A read must return the result and revision of a state
@@ -26,7 +27,7 @@ type rangeAudit struct {
 
 type rangeQuestion struct {
 	read  *indexedRead
-	point pbft.ReadPoint
+	point message.ReadPoint
 }
 
 // indexedRead is one call of a rangeReader.
@@ -40,8 +41,8 @@ type indexedRead struct {
 	results map[int][]byte // of the reference, by state; emptied when it is done
 	stale   *staleRead     // nil: it must be linearizable
 
-	unordered bool         // it has ended without a slot
-	horizon   pbft.Horizon // that it has returned
+	unordered bool            // it has ended without a slot
+	horizon   session.Horizon // that it has returned
 }
 
 func (w *world) auditRanges(k *keyspace) *rangeAudit {
@@ -103,13 +104,13 @@ func (d *indexedRead) resultIn(state int) []byte {
 }
 
 // check judges a read that was not ordered.
-func (d *indexedRead) check(done pbft.Completion) {
+func (d *indexedRead) check(done session.Completion) {
 	why := d.findState(done)
 	d.audit.w.require(why == "", "I8: a range of %s at revision %d %s", d.audit.k.name, done.Version, why)
 }
 
 // findState moves first on to the oldest state that explains a result, or says why there is none.
-func (d *indexedRead) findState(done pbft.Completion) (why string) {
+func (d *indexedRead) findState(done session.Completion) (why string) {
 	a := d.audit
 	why = "is not linearizable"
 	result, err := kv.DecodeResult(done.Result)
@@ -131,10 +132,10 @@ func (d *indexedRead) findState(done pbft.Completion) (why string) {
 // asked is told of each frame that a client sends.
 func (a *rangeAudit) asked(c *client, f *wire.Frame) {
 	o := c.open[c.tokens]
-	if a == nil || o == nil || o.indexed == nil || pbft.Kind(f.Kind) != pbft.KindRead {
+	if a == nil || o == nil || o.indexed == nil || message.Kind(f.Kind) != message.KindRead {
 		return
 	}
-	m, err := pbft.Decode(c.core.Config(), f)
+	m, err := message.Decode(c.core.Config(), f)
 	if err != nil { // the client has just learned of other members
 		return
 	}
@@ -175,15 +176,15 @@ func (a *rangeAudit) send(n *node, to auth.PublicKey, f *wire.Frame) bool {
 }
 
 // readAnswer returns the answer to a read in one of the node's own frames, or nil, and the replica that gives it.
-func (n *node) readAnswer(f *wire.Frame) (*replica, *pbft.ReadAnswer) {
-	if pbft.Kind(f.Kind) != pbft.KindReadAnswer {
+func (n *node) readAnswer(f *wire.Frame) (*replica, *message.ReadAnswer) {
+	if message.Kind(f.Kind) != message.KindReadAnswer {
 		return nil, nil
 	}
 	r := n.replica(f.Group)
 	if r == nil || r.cfg == nil {
 		return nil, nil
 	}
-	m, err := pbft.Decode(r.cfg, f)
+	m, err := message.Decode(r.cfg, f)
 	if err != nil { // its epoch has ended
 		return nil, nil
 	}
@@ -191,17 +192,17 @@ func (n *node) readAnswer(f *wire.Frame) (*replica, *pbft.ReadAnswer) {
 	return r, answer
 }
 
-func (a *rangeAudit) checkAnswer(from *replica, q rangeQuestion, answer *pbft.ReadAnswer) {
+func (a *rangeAudit) checkAnswer(from *replica, q rangeQuestion, answer *message.ReadAnswer) {
 	slot, _ := answer.SlotRead()
 	w, item, state := a.w, answer.Items[0], a.find(from.id, slot)
-	if item.Kind != pbft.ReadRows || state < 0 {
+	if item.Kind != message.ReadRows || state < 0 {
 		return
 	}
 	matches := func(state int) bool {
 		if item.Full {
 			return bytes.Equal(item.Result, q.read.resultIn(state))
 		}
-		if item.Digest == pbft.ResultDigest(q.read.resultIn(state)) {
+		if item.Digest == message.ResultDigest(q.read.resultIn(state)) {
 			return true
 		}
 		w.Coverage["witnesses by row digests"]++

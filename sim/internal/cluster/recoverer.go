@@ -7,16 +7,16 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // rebuilds is what the world knows of the groups that nodes rebuild, and does to those nodes.
@@ -99,7 +99,7 @@ func (r *recoverer) Build(s *directory.Snapshot, id uint64) {
 	n, began := r.n, r.n.w.now
 	r.started++
 	b := salvage.NewBuilder(salvage.Job{Directory: s, Group: id, Options: r.options(s.Group(id)), Send: r.send, MaxOffer: control.MaxExport, Boot: ^(n.boots<<8 + r.started),
-		Store: func(slot pbft.Seq) (salvage.Store, error) {
+		Store: func(slot message.Seq) (salvage.Store, error) {
 			if old := n.fetched[id]; old == nil || slot == 0 || old.Applied() > uint64(slot) {
 				n.fetched[id] = storage.NewMemRows()
 			}
@@ -112,7 +112,7 @@ func (r *recoverer) Build(s *directory.Snapshot, id uint64) {
 		if r.builders[id] != b {
 			return
 		}
-		if fetched, err := b.Tick(pbft.Ticks((n.w.now - began) / tick)); !fetched && err == nil {
+		if fetched, err := b.Tick(message.Ticks((n.w.now - began) / tick)); !fetched && err == nil {
 			n.later(tick, step)
 		} else {
 			r.finish(s.Group(id), b, err)
@@ -198,7 +198,7 @@ func (r *recoverer) newDonor(g *directory.Group) *salvage.Donor {
 	offer := salvage.Offer{Export: multihost.Export{Fence: n.fences[g.ID], Records: log[g.ID].Records}}
 	offer.Closings.List = host.KnownClosings(o.Config, n.stores[g.ID], offer.Records)
 	var state *host.Remains
-	_, err = salvage.Read(&directory.Epoch{Config: o.Config, Members: o.First}, g, []salvage.Log{offer.Log()}, o.Verifier).Reach(func(slot pbft.Seq) (_ *host.Remains, err error) {
+	_, err = salvage.Read(&directory.Epoch{Config: o.Config, Members: o.First}, g, []salvage.Log{offer.Log()}, o.Verifier).Reach(func(slot message.Seq) (_ *host.Remains, err error) {
 		o.Store = n.stores[g.ID].Crash(w.random.IntN)
 		state, err = host.OpenAt(o, host.Recovery{Records: log[g.ID].Replay, Next: 1, Boot: 1}, slot)
 		return state, err

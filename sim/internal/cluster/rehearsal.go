@@ -4,8 +4,9 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // rehearsal compares a replica's tentative execution of a batch with its final one. The machine must
@@ -16,8 +17,8 @@ type rehearsal struct {
 	executing []execution // the calls of the slot that is being executed, in order
 
 	// Of the last batch that the replica has answered tentatively.
-	view      pbft.View
-	seq       pbft.Seq
+	view      message.View
+	seq       message.Seq
 	tentative []execution
 	final     []execution // of the batch that was executed in that slot, which may be another
 	executed  bool
@@ -34,8 +35,8 @@ func (h *rehearsal) called(x execution, scratch bool) {
 }
 
 // answered notes a tentative reply, which directly follows its execution.
-func (h *rehearsal) answered(cfg *pbft.Config, f *wire.Frame) error {
-	m, err := pbft.Decode(cfg, f)
+func (h *rehearsal) answered(cfg *message.Config, f *wire.Frame) error {
+	m, err := message.Decode(cfg, f)
 	if err != nil {
 		return err
 	}
@@ -45,7 +46,7 @@ func (h *rehearsal) answered(cfg *pbft.Config, f *wire.Frame) error {
 }
 
 // endSlot notes that the replica has executed a slot.
-func (h *rehearsal) endSlot(seq pbft.Seq) {
+func (h *rehearsal) endSlot(seq message.Seq) {
 	if seq == h.seq {
 		h.final, h.executed = h.executing, true
 	}

@@ -4,16 +4,17 @@ import (
 	"crypto/sha256"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/sim"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // replica is a node's open store of one group. It reports each executed slot to the ledger.
@@ -21,7 +22,7 @@ type replica struct {
 	*storage.MemRows
 	n       *node
 	id      uint64
-	cfg     *pbft.Config // nil for a learner
+	cfg     *message.Config // nil for a learner
 	closed  bool
 	stalled bool // flushes do not finish
 	jobs    []func()
@@ -102,7 +103,7 @@ func (r *replica) startRead(work, done func()) {
 }
 
 // Enter implements multihost.Resources.
-func (r *replica) Enter(cfg *pbft.Config, members *placement.Configuration, out host.Outbox) host.Outbox {
+func (r *replica) Enter(cfg *message.Config, members *placement.Configuration, out host.Outbox) host.Outbox {
 	n, seat := r.n, slices.Index(cfg.Members, r.n.key)
 	n.w.logf("node %d group %d: epoch %d, seat %d", n.id, r.id, cfg.Epoch, seat)
 	if r.cfg != nil {
@@ -161,10 +162,10 @@ func (r *replica) event(e pbft.Event) {
 	switch w := r.n.w; e.Kind {
 	case pbft.EventIgnored, pbft.EventPrepared, pbft.EventCommitted, pbft.EventStable:
 	default:
-		if e.Kind == pbft.EventLeft && e.Reason != pbft.ReasonReplaced {
+		if e.Kind == pbft.EventLeft && e.Reason != message.ReasonReplaced {
 			w.Coverage["view left"]++
 		}
-		if e.Kind == pbft.EventLeft && e.Reason == pbft.ReasonConvicted {
+		if e.Kind == pbft.EventLeft && e.Reason == message.ReasonConvicted {
 			w.Coverage["convicted primaries deposed"]++
 		}
 		w.logf("node %d group %d: %s %s, view %d, slot %d", r.n.id, r.id, e.Kind, e.Reason, e.View, e.Seq)
@@ -177,7 +178,7 @@ func (r *replica) event(e pbft.Event) {
 	}
 }
 
-func (r *replica) accused(e *pbft.Evidence, _ []wire.Digest) {
+func (r *replica) accused(e *message.Evidence, _ []wire.Digest) {
 	if r.cfg != nil && r.n.liar == nil {
 		culprit := r.n.w.net.node(r.cfg.Members[e.Culprit])
 		r.n.w.require(culprit.liar != nil, "I6: node %d accuses correct node %d of %s in group %d", r.n.id, culprit.id, e.Charge, r.id)
@@ -215,7 +216,7 @@ func (r *replica) Reached(seq uint64, record []byte, how engine.Transition) {
 	default:
 		w.reach("learner copying", r.n, r.id)
 	}
-	r.rehearsal.endSlot(pbft.Seq(seq))
+	r.rehearsal.endSlot(message.Seq(seq))
 	r.slot.writes.B, r.slot.calls = r.slot.writes.B[:0], r.slot.calls[:0]
 	r.slot.rows, r.slot.direct = 0, 0
 }

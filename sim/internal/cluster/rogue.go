@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // rogue is a teller that breaks the protocol. Its transactions keep the total if they are atomic.

@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/sim/internal/fields"
 	"github.com/tagma-db/tagma/sim/internal/unscripted"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (

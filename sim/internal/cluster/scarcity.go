@@ -3,12 +3,12 @@ package cluster
 import (
 	"fmt"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/links"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // scarcity limits the bandwidth of every node and client, and the CPU time of nodes. The
@@ -53,7 +53,7 @@ func (s *scarcity) cross(from, to auth.PublicKey, f *wire.Frame, arrive func()) 
 	if s.conns[ends] == nil {
 		s.conns[ends] = &links.Conn{Clock: s, From: s.host(from), To: s.host(to), Window: 3 + s.w.random.IntN(6)}
 		if n := s.w.net.node(to); n != nil {
-			s.conns[ends].Arriving = func(micros int64) { n.post(func() { n.core.Arriving(from, pbft.Ticks(micros/1000/tick)) }) }
+			s.conns[ends].Arriving = func(micros int64) { n.post(func() { n.core.Arriving(from, message.Ticks(micros/1000/tick)) }) }
 		}
 	}
 	return s.conns[ends].Send(f, arrive)
@@ -63,7 +63,7 @@ func (s *scarcity) cross(from, to auth.PublicKey, f *wire.Frame, arrive func()) 
 func (s *scarcity) work(n *node, f *wire.Frame) {
 	if took := millis(len(f.Raw())) * s.millisPerMB >> 20; took > 0 {
 		n.busyUntil = max(n.busyUntil, s.w.now) + took
-		n.core.Took(pbft.Ticks((n.busyUntil - s.w.now) / tick))
+		n.core.Took(message.Ticks((n.busyUntil - s.w.now) / tick))
 	}
 }
 
@@ -72,7 +72,7 @@ func (s *scarcity) preempt(n *node) {
 	if s.cpuWait > 0 {
 		wait := s.w.between(0, 2*s.cpuWait)
 		n.busyUntil = max(n.busyUntil, s.w.now) + wait
-		n.core.Waited(pbft.Ticks(wait / tick))
+		n.core.Waited(message.Ticks(wait / tick))
 	}
 }
 

@@ -3,11 +3,12 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // scenarios are the random campaigns, and directed schedules for what those reach
@@ -232,7 +233,7 @@ func restarts(w *world) {
 	for range 8 {
 		var primary *node
 		w.net.drop = func(from, _ *node, f *wire.Frame) bool {
-			if f.Group == 1 && pbft.Kind(f.Kind) == pbft.KindPrePrepare {
+			if f.Group == 1 && message.Kind(f.Kind) == message.KindPrePrepare {
 				primary = from
 			}
 			return false
@@ -350,8 +351,8 @@ func toldClosing(w *world) {
 	w.sleep(second)
 	faulty := w.nodes[3]
 	w.net.drop = func(from, to *node, f *wire.Frame) bool {
-		vote := pbft.Kind(f.Kind) == pbft.KindCheckpoint
-		return vote && f.Epoch == 0 && to != faulty || from == faulty && pbft.Kind(f.Kind) != pbft.KindEpochs
+		vote := message.Kind(f.Kind) == message.KindCheckpoint
+		return vote && f.Epoch == 0 && to != faulty || from == faulty && message.Kind(f.Kind) != message.KindEpochs
 	}
 	w.rotate(0)
 }
@@ -422,7 +423,7 @@ func manyNodes(w *world) {
 func foreignRequest(w *world) {
 	w.found(apart())
 	w.sleep(second)
-	q := pbft.NewRequest(w.first.Config, w.users[0], pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{control.EncodeOp(0, &control.Version{})})
+	q := message.NewRequest(w.first.Config, w.users[0], message.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{control.EncodeOp(0, &control.Version{})})
 	for _, n := range w.nodes {
 		w.net.send(q.Client, n.key, q.Frame())
 	}

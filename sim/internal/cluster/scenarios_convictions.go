@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // convictionSteps are the steps at which the convictions campaign crashes nodes.
@@ -110,7 +110,7 @@ func (t *prosecution) awaitConviction(x *turncoat) { t.await("a conviction", x.c
 // ones. A second false root for one slot would be more than f faults, and correct replicas would rightly halt.
 func (t *prosecution) awaitLastLie(x *turncoat) {
 	t.await("the liar to stop", func() bool { return x.falseGroup == nil })
-	var last pbft.Seq
+	var last message.Seq
 	for _, n := range t.running() {
 		if r := n.core.Replica(x.group); r != nil {
 			last = max(last, r.Host.Report().Executed+1) // an invented checkpoint can be one slot ahead

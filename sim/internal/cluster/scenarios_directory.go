@@ -3,9 +3,9 @@ package cluster
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // clientAddBytes bounds what any node receives because a client is added, consensus included.

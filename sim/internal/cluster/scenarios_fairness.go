@@ -3,13 +3,13 @@ package cluster
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // waitBound is how long an operation waits for an abandoned lock while there are no faults.
@@ -75,7 +75,9 @@ func overtakenFence(w *world) {
 		slow   uint64
 		wanted int
 	}{{2, 0}, {1, 2}} {
-		w.net.drop = func(_, _ *node, f *wire.Frame) bool { return f.Group == c.slow && pbft.Kind(f.Kind) == pbft.KindCommit }
+		w.net.drop = func(_, _ *node, f *wire.Frame) bool {
+			return f.Group == c.slow && message.Kind(f.Kind) == message.KindCommit
+		}
 		t.transact(t.between(0, 2, 9*second), never, nil)
 		t.later(second/4, func() { t.touch(b.accounts[c.wanted], nil) })
 		w.sleep(waitBound)

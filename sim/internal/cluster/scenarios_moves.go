@@ -1,11 +1,11 @@
 package cluster
 
 import (
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // blockPages keeps every page from reaching its target.
@@ -55,7 +55,7 @@ func oneLink(w *world) {
 	w.found(overlapping("move-page-bytes", "64KiB"))
 	k := w.truth.spaces[0]
 	w.net.drop = func(from, to *node, f *wire.Frame) bool {
-		return from == nil && pbft.Kind(f.Kind) == pbft.KindRequest && to != w.nodes[1] && k.owner == w.truth.ledger(1) && w.admin.idle()
+		return from == nil && message.Kind(f.Kind) == message.KindRequest && to != w.nodes[1] && k.owner == w.truth.ledger(1) && w.admin.idle()
 	}
 	for range 6 {
 		w.user(k).run(increment, 20, 20)

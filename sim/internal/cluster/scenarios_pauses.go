@@ -3,9 +3,9 @@ package cluster
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // clockTrial is one group of four or seven, in which up to f members lie about the time.

@@ -6,11 +6,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // requirePuts requires that the keyspaces of some clients take a small put, or that all refuse it.
@@ -166,7 +166,7 @@ func sweptSessions(w *world) {
 
 	w.restartWithClocks(func(*node) millis { return -w.now }) // the first request is recent again
 	cfg := w.truth.dir.Groups[2].Config(w.first.Config)
-	replay := pbft.NewRequest(cfg, signer, pbft.Request{Keyspace: k.name, Session: idle.session, Number: 1}, [][]byte{first.bytes})
+	replay := message.NewRequest(cfg, signer, message.Request{Keyspace: k.name, Session: idle.session, Number: 1}, [][]byte{first.bytes})
 	for _, member := range cfg.Members {
 		w.net.send(idle.key, member, replay.Frame())
 	}

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // rangeSteps are the steps at which the ranges campaign crashes nodes. The step also selects what
@@ -107,7 +107,7 @@ func (x rangeRun) lag() {
 	laggard := pick(w, append(x.members(), nil)...)
 	w.Coverage["lagging replicas"]++
 	w.delayFrames(w.between(50, 300), func(to *node, f *wire.Frame) bool {
-		return to == laggard || (laggard == nil && pbft.Kind(f.Kind) == pbft.KindCommit)
+		return to == laggard || (laggard == nil && message.Kind(f.Kind) == message.KindCommit)
 	})
 }
 
@@ -212,7 +212,7 @@ func countedDelete(w *world) {
 	reader.repeat(countedRange, 4)
 	o := x.writer.begin(bulkDeletion)
 	w.delayFrames(300, func(_ *node, f *wire.Frame) bool {
-		return o.executed != nil && pbft.Kind(f.Kind) == pbft.KindPrePrepare
+		return o.executed != nil && message.Kind(f.Kind) == message.KindPrePrepare
 	})
 	x.writer.do()
 	reader.repeat(countedRange, 4)

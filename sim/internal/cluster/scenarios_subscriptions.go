@@ -3,11 +3,11 @@ package cluster
 import (
 	"fmt"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // oneWatchedGroup founds a cluster of one group with one keyspace.
@@ -29,7 +29,7 @@ func staleRights(w *world) {
 	writer.store(func(unique int64) kv.Op { return kv.Put{Key: []byte{letter}, Value: fmt.Append(nil, unique)} })
 	x := s.newWatcher(k, w.takeKey(&w.users), selection{ranges: []kv.Interval{kv.Prefix([]byte{letter})}, window: subscription.MinWindow, user: limitedUser}, 2)
 	w.within(second, "the first event", func() bool { return x.subscribed() && x.from > 2 })
-	w.delayFrames(300, func(_ *node, f *wire.Frame) bool { return pbft.Kind(f.Kind) == pbft.KindCommit })
+	w.delayFrames(300, func(_ *node, f *wire.Frame) bool { return message.Kind(f.Kind) == message.KindCommit })
 	r := g.begin(g.steward, permissionOf(kv.RoleRevoke, letter), (*watcher).limited, func() { g.readable &^= areaOf(letter) })
 	w.within(100, "tentative replies", func() bool { return r.done })
 	w.require(r.executed == nil, "usage: the change has committed")
@@ -52,7 +52,7 @@ func unfinishedDelete(w *world) {
 	w.within(second, "a subscription", early.subscribed)
 	o := writer.begin(func(_ *client, unique int64) kv.Op { return asRoot(deleteBulk(unique)) })
 	w.delayFrames(300, func(_ *node, f *wire.Frame) bool {
-		return o.executed != nil && pbft.Kind(f.Kind) == pbft.KindPrePrepare
+		return o.executed != nil && message.Kind(f.Kind) == message.KindPrePrepare
 	})
 	w.within(100, "the delete", func() bool { return o.done })
 	early.requestProgress(revision)

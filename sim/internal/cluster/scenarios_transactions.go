@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // transactionSteps are the steps at which the transactions campaign crashes nodes.
@@ -244,7 +244,9 @@ func latePart(w *world) {
 func slowBatch(w *world) {
 	b, t := w.openBank(false)
 	for _, slow := range []uint64{1, 2} {
-		w.net.drop = func(_, _ *node, f *wire.Frame) bool { return f.Group == slow && pbft.Kind(f.Kind) == pbft.KindCommit }
+		w.net.drop = func(_, _ *node, f *wire.Frame) bool {
+			return f.Group == slow && message.Kind(f.Kind) == message.KindCommit
+		}
 		tx := t.between(0, 2, second/2)
 		t.transact(tx, never, nil)
 		w.sleep(4 * second)
@@ -374,7 +376,7 @@ func tornSnapshot(w *world) {
 	reader := b.newTeller()
 	key := reader.signer.Public()
 	w.net.drop = func(from, to *node, f *wire.Frame) bool {
-		return from == nil && to.id/4 == 2 && (pbft.Kind(f.Kind) == pbft.KindRead || bytes.Contains(f.Body, key[:]))
+		return from == nil && to.id/4 == 2 && (message.Kind(f.Kind) == message.KindRead || bytes.Contains(f.Body, key[:]))
 	}
 	reader.snapshot(false, nil)
 	w.await("the other revisions", func() bool { return reader.open == 1 })

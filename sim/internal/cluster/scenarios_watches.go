@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // watchSteps are the steps at which the watches campaign crashes nodes. The step also selects what
@@ -277,7 +277,7 @@ func (s *watching) lag(laggard *node) {
 	}
 	w.Coverage["lagging replicas"]++
 	w.delayFrames(w.between(100, 400), func(to *node, f *wire.Frame) bool {
-		return to == laggard || (laggard == nil && pbft.Kind(f.Kind) == pbft.KindCommit)
+		return to == laggard || (laggard == nil && message.Kind(f.Kind) == message.KindCommit)
 	})
 }
 

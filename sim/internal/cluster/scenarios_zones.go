@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // zoneSteps are those at which the scenario adds short crashes to its outage.
@@ -75,7 +75,7 @@ func zones(w *world) {
 
 func (z *zoneRun) found(work zoneWork) {
 	w, size := z.world, int(z.size)
-	s := setup{nodes: size, keyspaces: work.keyspaces + 1, delegates: 4, skew: pick[millis](w, 0, 50, 400), interval: pick[pbft.Seq](w, 4, 4, 8),
+	s := setup{nodes: size, keyspaces: work.keyspaces + 1, delegates: 4, skew: pick[millis](w, 0, 50, 400), interval: pick[message.Seq](w, 4, 4, 8),
 		settings: []string{"probe-interval", "1h", "move-page-bytes", "8KiB"}}
 	for range work.groups {
 		s.groups = append(s.groups, w.random.Perm(size))

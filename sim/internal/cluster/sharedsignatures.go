@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // shareSignatures has the new requests of a step share their signature, in half of all runs, and once the client's
@@ -14,7 +14,7 @@ func (c *client) shareSignatures() {
 	shares := c.w.seed%2 == 1 && !delegates && protocol.Has(c.table.Policy().Protocol, protocol.SharedSignatures)
 	var fresh []*wire.Frame
 	for _, s := range c.effects.Sends {
-		if _, number, ok := pbft.RequestOf(s.Frame); ok && number > c.launched {
+		if _, number, ok := message.RequestOf(s.Frame); ok && number > c.launched {
 			c.launched = number
 			fresh = append(fresh, s.Frame)
 		}

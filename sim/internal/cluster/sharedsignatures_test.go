@@ -3,18 +3,19 @@ package cluster
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // requireSharingRuns sends an operator's request whose shared signature is by some key.
 func (w *world) requireSharingRuns(want bool, what string, by auth.Signer) {
 	p, op := w.harmlessSubmit()
-	q := pbft.NewRequest(w.first.Config, w.operators[0], pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{op})
+	q := message.NewRequest(w.first.Config, w.operators[0], message.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{op})
 	w.signWithAnother(by, q.Frame())
 	w.requireRuns(want, what, p, w.operators[0], func(*node) *wire.Frame { return q.Frame() })
 }

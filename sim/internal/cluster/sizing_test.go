@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/sizing"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // hostBytes counts the frames that pass the network. Clients are the nil node.
@@ -27,18 +27,18 @@ func (w *world) countBytes() *hostBytes {
 	}
 	tentative := map[reply]bool{}
 	w.net.drop = func(from, to *node, f *wire.Frame) bool {
-		if _, number, _ := pbft.RequestOf(f); pbft.Kind(f.Kind) == pbft.KindReply {
+		if _, number, _ := message.RequestOf(f); message.Kind(f.Kind) == message.KindReply {
 			if tentative[reply{from, number}] {
 				b.secondReplies += len(f.Raw())
 				return false
 			}
-			tentative[reply{from, number}] = pbft.IsTentative(f)
+			tentative[reply{from, number}] = message.IsTentative(f)
 		}
 		b.sent[from] += len(f.Raw())
 		b.received[to] += len(f.Raw())
-		if pbft.Kind(f.Kind) == pbft.KindRequest && from == nil {
+		if message.Kind(f.Kind) == message.KindRequest && from == nil {
 			b.requests++
-		} else if pbft.Kind(f.Kind) == pbft.KindPrePrepare {
+		} else if message.Kind(f.Kind) == message.KindPrePrepare {
 			b.batches++
 		}
 		return false

@@ -3,13 +3,13 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // slanders are the false proofs against a correct node. Each returns nil if it lacks the material.
@@ -27,7 +27,7 @@ var slanders = []struct {
 // victim is a correct node in one of its seats, with what it has really signed there.
 type victim struct {
 	*node
-	cfg    *pbft.Config
+	cfg    *message.Config
 	seat   int
 	start  directory.EpochStart
 	signed []*wire.Frame
@@ -35,7 +35,7 @@ type victim struct {
 
 // noteSigned keeps the last frames that a correct node has signed, for those who would misuse them.
 func (n *node) noteSigned(f *wire.Frame) {
-	if kind := pbft.Kind(f.Kind); n.w.truth.verdicts.strict && (kind == pbft.KindCheckpoint || kind == pbft.KindPrepare) && !slices.Contains(n.signed, f) {
+	if kind := message.Kind(f.Kind); n.w.truth.verdicts.strict && (kind == message.KindCheckpoint || kind == message.KindPrepare) && !slices.Contains(n.signed, f) {
 		n.signed = append(n.signed[max(0, len(n.signed)-63):], f)
 	}
 }
@@ -64,12 +64,12 @@ func (w *world) victimIn(n *node, g *directory.Group) *victim {
 	return v
 }
 
-func (v *victim) ofKind(kind pbft.Kind) []*wire.Frame {
-	return slices.DeleteFunc(slices.Clone(v.signed), func(f *wire.Frame) bool { return pbft.Kind(f.Kind) != kind })
+func (v *victim) ofKind(kind message.Kind) []*wire.Frame {
+	return slices.DeleteFunc(slices.Clone(v.signed), func(f *wire.Frame) bool { return message.Kind(f.Kind) != kind })
 }
 
 func (v *victim) twoSlots() *directory.LieProof {
-	frames := v.ofKind(pick(v.w, pbft.KindCheckpoint, pbft.KindPrepare))
+	frames := v.ofKind(pick(v.w, message.KindCheckpoint, message.KindPrepare))
 	if len(frames) < 2 || frames[0].Digest() == frames[len(frames)-1].Digest() {
 		return nil
 	}
@@ -84,17 +84,17 @@ func (v *victim) strangers() (keys []auth.PublicKey) {
 }
 
 // outvoted opposes the victim's last checkpoint with a false one, which keys sign for the other seats.
-func (v *victim) outvoted(cfg *pbft.Config, keys []auth.PublicKey) *directory.LieProof {
-	own := v.ofKind(pbft.KindCheckpoint)
+func (v *victim) outvoted(cfg *message.Config, keys []auth.PublicKey) *directory.LieProof {
+	own := v.ofKind(message.KindCheckpoint)
 	if len(own) == 0 {
 		return nil
 	}
-	e := &pbft.Evidence{Charge: pbft.ChargeDiverged, Culprit: v.seat, Frames: own[len(own)-1:]}
+	e := &message.Evidence{Charge: message.ChargeDiverged, Culprit: v.seat, Frames: own[len(own)-1:]}
 	body := slices.Clone(e.Frames[0].Body)
 	body[16]++ // the root, after the slot and the time
 	for seat, key := range keys {
 		if seat != v.seat && len(e.Frames) <= cfg.Size().Quorum() {
-			e.Frames = append(e.Frames, signFrame(cfg, seat, key, pbft.KindCheckpoint, body))
+			e.Frames = append(e.Frames, signFrame(cfg, seat, key, message.KindCheckpoint, body))
 		}
 	}
 	return directory.NewLieProof(e, cfg)
@@ -115,11 +115,11 @@ func (v *victim) otherMembers() *directory.LieProof {
 
 // otherPrimary shows a prepare under an offset that makes its author the primary, who signs none.
 func (v *victim) otherPrimary() *directory.LieProof {
-	own := v.ofKind(pbft.KindPrepare)
+	own := v.ofKind(message.KindPrepare)
 	if len(own) == 0 {
 		return nil
 	}
-	cfg, e := *v.cfg, &pbft.Evidence{Charge: pbft.ChargeInvalid, Culprit: v.seat, Frames: own[:1]}
+	cfg, e := *v.cfg, &message.Evidence{Charge: message.ChargeInvalid, Culprit: v.seat, Frames: own[:1]}
 	for view, _ := e.Place(); cfg.Primary(view) != v.seat; {
 		cfg.Offset++
 	}

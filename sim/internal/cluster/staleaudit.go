@@ -3,11 +3,11 @@ package cluster
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
-// anyAge is pbft.AnyAge as the bound of a simulated read.
+// anyAge is session.AnyAge as the bound of a simulated read.
 const anyAge millis = 1 << 40
 
 // staleAudit judges stale reads by their guarantee (docs/internals/protocol/reads.md#stale-reads). It knows nothing
@@ -132,7 +132,7 @@ func (s *staleRead) oldestStates(keys kv.Interval) (recent, own int) {
 }
 
 // check judges a stale read that was not ordered. A client asks a quorum again after a refusal.
-func (s *staleRead) check(d *indexedRead, done pbft.Completion) {
+func (s *staleRead) check(d *indexedRead, done session.Completion) {
 	w, name := s.history.w, s.history.k.name
 	if !isRange(done.Result) {
 		return

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/sim/internal/heapwalk"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // A missing delete or reset leaves every result right, while memory or rows pile up. These tests repeat a
@@ -63,7 +63,7 @@ func steadySetup(s setup) setup {
 
 // requireSteady runs the rounds, and fails with every count that keeps rising.
 func (w *world) requireSteady(round func(number int), further ...growth) {
-	walker, series := heapwalk.New("sim", "storage"), map[string][]int{}
+	walker, series := heapwalk.New("sim", "internal/state/storage"), map[string][]int{}
 	for number := range steadyRounds {
 		round(number)
 		w.settle()

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // subscribing is a watcher or an eventFollower.
@@ -24,7 +24,7 @@ type subscriber struct {
 	*subscription.Subscriber
 	x       subscribing
 	c       *client
-	cfg     *pbft.Config
+	cfg     *message.Config
 	nonce   uint64
 	beganAt millis
 	alarm   millis   // of the next step; 0: none is scheduled
@@ -66,7 +66,7 @@ func openSubscriber(x subscribing, c *client, o subscription.Options) *subscribe
 func (s *subscriber) meetEarlierRelease() {
 	if s.State() == subscription.Connecting {
 		s.c.w.Coverage["subscriptions without row digests"]++
-		s.receive(s.cfg.Members[0], (&pbft.ReadAnswer{Nonce: s.nonce, Items: make([]pbft.ReadItem, 2)}).Frame(s.cfg, 0))
+		s.receive(s.cfg.Members[0], (&message.ReadAnswer{Nonce: s.nonce, Items: make([]message.ReadItem, 2)}).Frame(s.cfg, 0))
 	}
 }
 
@@ -75,7 +75,7 @@ func (s *subscriber) member(seat int) *node { return s.c.w.net.node(s.cfg.Member
 // owns reports whether a frame answers a request of the subscription.
 func (s *subscriber) owns(f *wire.Frame) bool {
 	body := wire.NewReader(f.Body)
-	return (f.Kind == subscription.Kind || f.Kind == control.Kind || pbft.Kind(f.Kind) == pbft.KindReadAnswer) && body.U64() == s.nonce
+	return (f.Kind == subscription.Kind || f.Kind == control.Kind || message.Kind(f.Kind) == message.KindReadAnswer) && body.U64() == s.nonce
 }
 
 func (s *subscriber) receive(from auth.PublicKey, f *wire.Frame) {
@@ -113,7 +113,7 @@ func (s *subscriber) step() {
 	}
 	if s.AskEpochs {
 		for _, member := range s.cfg.Members {
-			w.net.send(s.c.key, member, (&pbft.Probe{}).Frame(s.cfg))
+			w.net.send(s.c.key, member, (&message.Probe{}).Frame(s.cfg))
 		}
 	}
 	for _, seat := range s.Accused {

@@ -6,14 +6,14 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // teller is a client of a bank: one key, with a session in each keyspace. It speaks the protocol
@@ -50,10 +50,10 @@ func (t *teller) session(k *keyspace) *client {
 func (t *teller) receive(from auth.PublicKey, f *wire.Frame) bool {
 	for _, c := range t.sessions {
 		concerned := f.Kind == control.Kind || f.Group == c.core.Config().Group
-		switch pbft.Kind(f.Kind) {
-		case pbft.KindReply:
+		switch message.Kind(f.Kind) {
+		case message.KindReply:
 			concerned = bytes.HasPrefix(f.Body, c.session[:])
-		case pbft.KindReadAnswer: // a session counts its nonces from the end of its ID
+		case message.KindReadAnswer: // a session counts its nonces from the end of its ID
 			concerned = len(f.Body) > 8 && binary.BigEndian.Uint64(f.Body)-binary.BigEndian.Uint64(c.session[8:]) < 1<<32
 		}
 		if concerned {

@@ -3,11 +3,11 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/lab/wideops"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -100,7 +100,7 @@ func (t *tenant) send(r wideops.Request) {
 	for _, op := range r.Ops {
 		ops = append(ops, op.Encode())
 	}
-	q := pbft.NewRequest(w.first.Config, t.signer, pbft.Request{Keyspace: []byte(r.Keyspace), Session: w.newSession(), Number: 1}, ops)
+	q := message.NewRequest(w.first.Config, t.signer, message.Request{Keyspace: []byte(r.Keyspace), Session: w.newSession(), Number: 1}, ops)
 	t.paid += r.Price()
 	for _, id := range w.truth.dir.Owner(q.Keyspace).Seats.Nodes {
 		w.net.send(q.Client, w.nodes[id].key, q.Frame())

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/lonecert"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // tentatives follows the results that exist of a group's next slot before any replica has executed it.
@@ -37,7 +37,7 @@ func (l *ledger) computeTentatively(x execution) {
 }
 
 // acceptEarly reports whether a client has accepted a result that a replica has computed for the next slot.
-func (l *ledger) acceptEarly(c *client, o *operation, seq pbft.Seq) bool {
+func (l *ledger) acceptEarly(c *client, o *operation, seq message.Seq) bool {
 	if int(seq) != len(l.slots)+1 || !hasResult(l.next.computed, o.bytes, o.result) {
 		return false
 	}

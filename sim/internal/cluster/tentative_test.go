@@ -4,10 +4,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // writer founds a cluster, and returns a client of group 1 that accepts tentative replies.
@@ -23,7 +23,7 @@ func (w *world) writer(s setup) *client {
 func (w *world) uncommitted(k *keyspace, write func()) {
 	w.sleep(2 * second)
 	w.net.drop = func(_, _ *node, f *wire.Frame) bool {
-		return f.Group == k.owner.id && pbft.Kind(f.Kind) == pbft.KindCommit
+		return f.Group == k.owner.id && message.Kind(f.Kind) == message.KindCommit
 	}
 	write()
 	w.within(100, "a tentative result", func() bool { return k.behind })
@@ -115,13 +115,13 @@ func TestTentativeResultIsDropped(t *testing.T) {
 		primary, other := w.nodes[w.primaryOf(1)], w.user(c.space)
 		view := primary.core.Replica(1).Host.Report().View
 		w.net.drop = func(from, to *node, f *wire.Frame) bool {
-			switch r := wire.NewReader(f.Body); pbft.Kind(f.Kind) {
-			case pbft.KindRequest: // the backups get the other client's first, and the primary never does
-				return to == primary && pbft.ThreadOf(f) == pbft.Thread(other.session)
-			case pbft.KindPrepare:
-				return to != primary && pbft.View(r.U64()) == view
+			switch r := wire.NewReader(f.Body); message.Kind(f.Kind) {
+			case message.KindRequest: // the backups get the other client's first, and the primary never does
+				return to == primary && message.ThreadOf(f) == message.Thread(other.session)
+			case message.KindPrepare:
+				return to != primary && message.View(r.U64()) == view
 			}
-			return from == primary && pbft.Kind(f.Kind) == pbft.KindViewChange
+			return from == primary && message.Kind(f.Kind) == message.KindViewChange
 		}
 		other.begin(increment)
 		w.sleep(10)
@@ -134,9 +134,9 @@ func TestTentativeResultIsDropped(t *testing.T) {
 // countReplies runs a closed loop, and returns how many replies of each kind were sent for it.
 func (c *client) countReplies(rounds int) (tentative, final int) {
 	c.w.net.drop = func(_, _ *node, f *wire.Frame) bool {
-		if pbft.IsTentative(f) {
+		if message.IsTentative(f) {
 			tentative++
-		} else if pbft.Kind(f.Kind) == pbft.KindReply {
+		} else if message.Kind(f.Kind) == message.KindReply {
 			final++
 		}
 		return false

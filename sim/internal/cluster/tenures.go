@@ -3,9 +3,10 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/tenure"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // aftermath is how long a fault can keep timers running after its end.
@@ -33,7 +34,7 @@ func (n *node) miss(from *node) {
 	}
 }
 
-func (t tenures) of(w *world, cfg *pbft.Config) *tenureWatch {
+func (t tenures) of(w *world, cfg *message.Config) *tenureWatch {
 	id := groupEpoch{cfg.Group, cfg.Epoch}
 	if t[id] == nil {
 		x := &tenureWatch{asked: w.now}
@@ -57,7 +58,7 @@ func (x *tenureWatch) timely(w *world) bool {
 }
 
 // voted is told of each vote of a correct node.
-func (t tenures) voted(w *world, cfg *pbft.Config, f *wire.Frame) {
+func (t tenures) voted(w *world, cfg *message.Config, f *wire.Frame) {
 	x := t.of(w, cfg)
 	x.Sent(f, x.timely(w))
 	if x.Settled() && slices.ContainsFunc(x.members, func(n *node) bool { return n.improviser != nil }) {
@@ -76,7 +77,7 @@ func (t tenures) event(r *replica, e pbft.Event) {
 	if r.n.liar == nil && r.cfg != nil && e.Kind == pbft.EventCommitted {
 		t.of(r.n.w, r.cfg).Committed(e.Seq)
 	}
-	if r.n.liar != nil || r.cfg == nil || e.Kind != pbft.EventLeft && e.Kind != pbft.EventEntered || e.Reason == pbft.ReasonReplaced {
+	if r.n.liar != nil || r.cfg == nil || e.Kind != pbft.EventLeft && e.Kind != pbft.EventEntered || e.Reason == message.ReasonReplaced {
 		return
 	}
 	w := r.n.w
@@ -88,6 +89,6 @@ func (t tenures) event(r *replica, e pbft.Event) {
 	if !x.timely(w) || retired {
 		x.Disturb()
 	}
-	text, _ := x.Event(pbft.Ticks(w.now/tick), slices.Index(x.members, r.n), e)
+	text, _ := x.Event(message.Ticks(w.now/tick), slices.Index(x.members, r.n), e)
 	w.require(text == "", "I9: in group %d, %s", r.id, text)
 }

@@ -3,13 +3,13 @@ package cluster
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // neighbours founds three groups, and returns two keyspaces of group 1.
@@ -40,7 +40,7 @@ func (w *world) flood(k *keyspace, key int, op func(unique int64) kv.Op, needs d
 	}
 	raw, s := op(int64(len(w.truth.ops)+1)).Encode(), w.users[key]
 	w.truth.ops[string(raw)] = &operation{bytes: raw, needs: needs}
-	q := pbft.NewRequest(w.first.Config, s, pbft.Request{Keyspace: k.name, Session: w.newSession(), Number: 1}, [][]byte{raw})
+	q := message.NewRequest(w.first.Config, s, message.Request{Keyspace: k.name, Session: w.newSession(), Number: 1}, [][]byte{raw})
 	for _, n := range w.nodes[4:8] {
 		w.net.send(s.Public(), n.key, q.Frame())
 	}

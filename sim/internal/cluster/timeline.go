@@ -5,11 +5,11 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // timeline is a keyspace's reference copy after each slot. It is read with plain reads, so it uses
@@ -22,7 +22,7 @@ type timeline struct {
 // pastState is a reference copy after one slot.
 type pastState struct {
 	in      *ledger
-	slot    pbft.Seq
+	slot    message.Seq
 	rows    referenceRows
 	missing missingWrites // when the slot was executed
 }
@@ -42,7 +42,7 @@ func (t *timeline) record(l *ledger) {
 	rows := t.k.rows
 	rows.Commit(0)
 	rows.MemRows = rows.Crash(func(n int) int { return n - 1 }) // a copy of that commit
-	t.states = append(t.states, pastState{l, pbft.Seq(len(l.slots)), rows, t.missing()})
+	t.states = append(t.states, pastState{l, message.Seq(len(l.slots)), rows, t.missing()})
 }
 
 func (t *timeline) last() int { return len(t.states) - 1 }
@@ -74,7 +74,7 @@ func (p *part) writtenKeys() (keys [][]byte) {
 }
 
 // find returns the index of the state after a slot, or -1 if the timeline has none.
-func (t *timeline) find(group uint64, slot pbft.Seq) int {
+func (t *timeline) find(group uint64, slot message.Seq) int {
 	for i, s := range slices.Backward(t.states) {
 		if s.in.id == group && s.slot == slot {
 			return i

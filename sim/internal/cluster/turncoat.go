@@ -3,14 +3,15 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // lapse is the behaviour of a node that tells only the lies which its scenario makes up. It is correct otherwise,
@@ -68,7 +69,7 @@ func (x *turncoat) repeat() {
 	}
 }
 
-func (x *turncoat) tell(cfg *pbft.Config, stable pbft.Seq) {
+func (x *turncoat) tell(cfg *message.Config, stable message.Seq) {
 	w, seat := x.w, slices.Index(cfg.Members, x.key)
 	switch x.lie {
 	case falseRoot:
@@ -78,7 +79,7 @@ func (x *turncoat) tell(cfg *pbft.Config, stable pbft.Seq) {
 			w.net.send(x.key, pick(w, w.others(cfg, seat)...), w.inventCheckpoint(cfg, seat, x.key, stable))
 		}
 	case malformed: // some are too long to travel with a statement
-		w.net.send(x.key, pick(w, w.others(cfg, seat)...), signFrame(cfg, seat, x.key, pbft.KindCheckpoint, make([]byte, pick(w, 3, 5000))))
+		w.net.send(x.key, pick(w, w.others(cfg, seat)...), signFrame(cfg, seat, x.key, message.KindCheckpoint, make([]byte, pick(w, 3, 5000))))
 	case twoCheckpoints:
 		others := w.others(cfg, seat)
 		for _, to := range others[w.random.IntN(len(others)):] {
@@ -104,21 +105,21 @@ func (w *world) nudge(id uint64) {
 
 // relay submits an operation to a group with a node's key, which needs no running process.
 func (w *world) relay(key auth.PublicKey, g *directory.Group, op []byte) {
-	q := pbft.NewRequest(w.first.Config, idealsig.Signer{Key: key}, pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{op})
+	q := message.NewRequest(w.first.Config, idealsig.Signer{Key: key}, message.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{op})
 	f := control.Packet{Group: g.ID, Body: &control.Relay{Request: q.Frame().Raw()}}.Frame(w.cluster())
 	for _, member := range g.Seats.Members.Keys() {
 		w.net.send(key, member, f)
 	}
 }
 
-func (w *world) others(cfg *pbft.Config, seat int) []auth.PublicKey {
+func (w *world) others(cfg *message.Config, seat int) []auth.PublicKey {
 	return slices.Delete(slices.Clone(cfg.Members), seat, seat+1)
 }
 
 // falsify changes the root of a liar's own checkpoint in its falseGroup, and whenever it repeats that one.
 func (a *liar) falsify(f *wire.Frame) *wire.Frame {
 	r := a.n.replica(f.Group)
-	if pbft.Kind(f.Kind) != pbft.KindCheckpoint || r == nil || r.cfg == nil || r.cfg.Epoch != f.Epoch || r.cfg.Members[f.Author] != a.n.key {
+	if message.Kind(f.Kind) != message.KindCheckpoint || r == nil || r.cfg == nil || r.cfg.Epoch != f.Epoch || r.cfg.Members[f.Author] != a.n.key {
 		return f
 	}
 	if digest := f.Digest(); !slices.Contains(a.n.falsified, digest) {
@@ -150,29 +151,29 @@ func (x *turncoat) askForNewKey() {
 }
 
 // signFrame signs a frame of a seat with a key, which need not be that seat's.
-func signFrame(cfg *pbft.Config, seat int, key auth.PublicKey, kind pbft.Kind, body []byte) *wire.Frame {
+func signFrame(cfg *message.Config, seat int, key auth.PublicKey, kind message.Kind, body []byte) *wire.Frame {
 	h := wire.Header{Kind: uint8(kind), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(seat)}
 	return wire.EncodeSigned(h, body, idealsig.Signer{Key: key}.Sign)
 }
 
-func (w *world) inventCheckpoint(cfg *pbft.Config, seat int, key auth.PublicKey, seq pbft.Seq) *wire.Frame {
+func (w *world) inventCheckpoint(cfg *message.Config, seat int, key auth.PublicKey, seq message.Seq) *wire.Frame {
 	var body wire.Writer
 	root := w.newKey().Key
 	body.U64(uint64(seq))
 	body.U64(startWall)
 	body.Raw(root[:])
 	body.Raw(make([]byte, len(wire.Digest{})))
-	return signFrame(cfg, seat, key, pbft.KindCheckpoint, body.B)
+	return signFrame(cfg, seat, key, message.KindCheckpoint, body.B)
 }
 
 // inventEquivocation returns a proof against a seat, which is valid if the key is that seat's.
-func (w *world) inventEquivocation(cfg *pbft.Config, seat int, key auth.PublicKey) *directory.LieProof {
+func (w *world) inventEquivocation(cfg *message.Config, seat int, key auth.PublicKey) *directory.LieProof {
 	return pairProof(cfg, seat, w.inventCheckpoint(cfg, seat, key, 1), w.inventCheckpoint(cfg, seat, key, 1))
 }
 
-func pairProof(cfg *pbft.Config, seat int, a, b *wire.Frame) *directory.LieProof {
+func pairProof(cfg *message.Config, seat int, a, b *wire.Frame) *directory.LieProof {
 	if x, y := a.Digest(), b.Digest(); string(x[:]) > string(y[:]) {
 		a, b = b, a
 	}
-	return directory.NewLieProof(&pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: seat, Frames: []*wire.Frame{a, b}}, cfg)
+	return directory.NewLieProof(&message.Evidence{Charge: message.ChargeEquivocation, Culprit: seat, Frames: []*wire.Frame{a, b}}, cfg)
 }

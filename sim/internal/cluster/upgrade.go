@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // upgradeSteps are the steps at which the upgrades campaign crashes nodes.
@@ -195,7 +195,7 @@ func (t *truth) checkUpgrade(n *node, old *directory.Snapshot) {
 
 // checkKind requires that a correct node sends no frame that a member with an older release calls malformed.
 func (t *truth) checkKind(n *node, f *wire.Frame) {
-	if pbft.Kind(f.Kind) == pbft.KindHave {
+	if message.Kind(f.Kind) == message.KindHave {
 		t.w.require(protocol.Has(t.dir.Protocol(), protocol.FlowControl), "upgrade: node %d announced a request under protocol %d", n.id, t.dir.Protocol())
 	}
 }

@@ -6,11 +6,12 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 )
 
 // uploader is the operator's part of a staged restore.
@@ -75,7 +76,7 @@ func (u *uploader) upload(step int, spaces ...*keyspace) {
 func (u *uploader) send(g *directory.Group, op control.Restore) {
 	w, cfg := u.world, g.Config(u.world.first.Config)
 	op.ID = w.truth.dir.Restore.ID
-	q := pbft.NewRequest(cfg, w.requestKey(w.operators[0]), pbft.Request{Session: w.newSession(), Number: 1, Keyspace: pbft.ClusterKeyspace},
+	q := message.NewRequest(cfg, w.requestKey(w.operators[0]), message.Request{Session: w.newSession(), Number: 1, Keyspace: pbft.ClusterKeyspace},
 		[][]byte{control.EncodeOp(g.ID, &control.Stage{Restore: op})})
 	for _, member := range cfg.Members {
 		w.net.send(q.Client, member, q.Frame())

@@ -3,8 +3,8 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/fields"
 )
 
@@ -28,7 +28,7 @@ const transitMargin millis = 200
 // The methods of a nil variation change nothing.
 type variation struct {
 	dice          dice
-	intervalBytes int  // pbft.Params.IntervalSize
+	intervalBytes int  // message.Params.IntervalSize
 	leastJournal  int  // bytes; one replica that is short of memory keeps its whole group from deferring checkpoints
 	freeTime      bool // primaries choose the time
 
@@ -42,7 +42,7 @@ func withVariation(script func(*world)) func(*world) {
 		if w.seed >= scriptedSeeds {
 			d := newDice(w.seed, variationStream)
 			w.variation = &variation{dice: d, freeTime: d.oneIn(2),
-				intervalBytes: fields.Pick(d, []int{16 << 10, 32 << 10, 64 << 10, pbft.Defaults().IntervalSize}),
+				intervalBytes: fields.Pick(d, []int{16 << 10, 32 << 10, 64 << 10, message.Defaults().IntervalSize}),
 				leastJournal:  fields.Pick(d, []int{2 << 10, 256 << 10, 256 << 10})}
 		}
 		script(w)
@@ -50,7 +50,7 @@ func withVariation(script func(*world)) func(*world) {
 }
 
 // varyParams changes the parameters that all groups share.
-func (v *variation) varyParams(p *pbft.Params) {
+func (v *variation) varyParams(p *message.Params) {
 	if v != nil {
 		p.IntervalSize = v.intervalBytes
 	}
@@ -60,7 +60,7 @@ func (v *variation) varyParams(p *pbft.Params) {
 func (v *variation) varyOptions(o *host.Options) {
 	if v != nil {
 		o.Journal = v.leastJournal << v.dice.IntN(7)
-		o.Archive = fields.Pick(v.dice, []pbft.Seq{1, 32, 512})
+		o.Archive = fields.Pick(v.dice, []message.Seq{1, 32, 512})
 		o.Tentative = !v.dice.oneIn(8)
 	}
 }
@@ -103,7 +103,7 @@ func (v *variation) setBack() millis {
 
 // acceptedTimes returns the range of batch times for which every member of a group votes. It is
 // empty if their clocks are too far apart.
-func (w *world) acceptedTimes(cfg *pbft.Config) (earliest, latest int64) {
+func (w *world) acceptedTimes(cfg *message.Config) (earliest, latest int64) {
 	var clocks []int64
 	for _, key := range cfg.Members {
 		if n := w.net.node(key); n != nil {

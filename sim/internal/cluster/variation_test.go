@@ -3,8 +3,8 @@ package cluster
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // A run passes just as well if nothing varies, so this test observes the replicas.

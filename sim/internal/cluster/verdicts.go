@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // verdicts checks the three rules of docs/internals/protocol/convictions.md in every version of the directory.
@@ -29,9 +29,9 @@ type verdicts struct {
 // guilt is what a node has been convicted of.
 type guilt struct {
 	key      auth.PublicKey
-	all      bool                   // an equivocation
-	seats    map[uint64]pbft.Charge // otherwise, by group
-	lostSeat bool                   // or is about to
+	all      bool                      // an equivocation
+	seats    map[uint64]message.Charge // otherwise, by group
+	lostSeat bool                      // or is about to
 	// joining has the groups that it was about to join, each with Head.Plans of the last directory that showed it so.
 	joining map[uint64]uint64
 }
@@ -86,16 +86,16 @@ func (t *truth) checkNewConviction(n *node, old *directory.Snapshot, x *director
 	w.require(accused.lies() && accused.id == x.Node, "conviction: correct node %d was convicted of %s", x.Node, x.Charge)
 	w.require(old.Nodes[x.Node].Key == x.Key || t.dir.Nodes[x.Node].Key == x.Key, "conviction: node %d was convicted for a retired key", x.Node)
 	if id, framed := v.framed[x.Key]; framed {
-		w.require(x.Group == id && x.Charge != pbft.ChargeEquivocation, "conviction: group %d has framed node %d beyond its seat there", id, x.Node)
+		w.require(x.Group == id && x.Charge != message.ChargeEquivocation, "conviction: group %d has framed node %d beyond its seat there", id, x.Node)
 		w.Coverage["nodes framed by their whole group"]++
 	}
 	v.records = append(v.records, *x)
 	if x.Ending == directory.Standing {
 		if v.guilty[x.Node] == nil {
-			v.guilty[x.Node] = &guilt{key: x.Key, seats: map[uint64]pbft.Charge{}, joining: map[uint64]uint64{}}
+			v.guilty[x.Node] = &guilt{key: x.Key, seats: map[uint64]message.Charge{}, joining: map[uint64]uint64{}}
 		}
 		g := v.guilty[x.Node]
-		g.all, g.seats[x.Group] = g.all || x.Charge == pbft.ChargeEquivocation, x.Charge
+		g.all, g.seats[x.Group] = g.all || x.Charge == message.ChargeEquivocation, x.Charge
 	}
 	w.Coverage["convictions for: "+x.Charge.String()]++
 	if x.ProofBytes > 2<<10 {
@@ -247,7 +247,7 @@ func (t *truth) checkRestore() {
 		return true
 	})
 	f := *w.founding
-	f.Nodes, f.Groups = nil, []directory.FoundingGroup{{Nodes: firstFour, Ranges: directory.Everything(), Base: pbft.Checkpoint{Seq: 1}}}
+	f.Nodes, f.Groups = nil, []directory.FoundingGroup{{Nodes: firstFour, Ranges: directory.Everything(), Base: message.Checkpoint{Seq: 1}}}
 	for _, x := range t.dir.Nodes {
 		if t.verdicts.guilty[x.ID] == nil {
 			f.Nodes = append(f.Nodes, identity(x.ID, w.newKey().Key))
@@ -256,7 +256,7 @@ func (t *truth) checkRestore() {
 	if len(f.Nodes) < len(firstFour) {
 		return
 	}
-	epoch := directory.Origin{Members: f.FirstEpoch().Members}.Epoch(&pbft.Config{Cluster: wire.Digest(w.newKey().Key)}, 0)
+	epoch := directory.Origin{Members: f.FirstEpoch().Members}.Epoch(&message.Config{Cluster: wire.Digest(w.newKey().Key)}, 0)
 	e := &group.Env{Control: plainRows{rows}, All: storage.NewMemRows(), Epoch: *epoch, Seq: 2, Time: startWall + w.now, Protocol: t.dir.Protocol()}
 	group.Load(e, &f).Begin(e)
 	w.Coverage["convictions restored"] += len(t.checkProofs(rows, "a recovered cluster"))

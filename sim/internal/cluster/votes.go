@@ -3,8 +3,8 @@ package cluster
 import (
 	"crypto/sha256"
 
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // votes holds what correct nodes have signed, across their restarts.
@@ -22,7 +22,7 @@ type term struct {
 
 type ballot struct {
 	term
-	kind      pbft.Kind
+	kind      message.Kind
 	view, seq uint64
 }
 
@@ -34,14 +34,14 @@ func newVotes() votes {
 
 // check requires that a correct node contradicts neither itself nor, on a checkpoint, the others.
 func (v votes) check(n *node, f *wire.Frame) {
-	b, r := ballot{term: term{seat{n, f.Group}, f.Epoch}, kind: pbft.Kind(f.Kind)}, wire.NewReader(f.Body)
+	b, r := ballot{term: term{seat{n, f.Group}, f.Epoch}, kind: message.Kind(f.Kind)}, wire.NewReader(f.Body)
 	var digest wire.Digest
 	switch b.kind {
-	case pbft.KindPrePrepare, pbft.KindPrepare, pbft.KindCommit:
+	case message.KindPrePrepare, message.KindPrepare, message.KindCommit:
 		b.view, b.seq, digest = r.U64(), r.U64(), r.Digest()
-	case pbft.KindViewChange, pbft.KindNewView:
+	case message.KindViewChange, message.KindNewView:
 		b.view, digest = r.U64(), sha256.Sum256(f.Body)
-	case pbft.KindCheckpoint:
+	case message.KindCheckpoint:
 		b.seq, digest = r.U64(), sha256.Sum256(f.Body)
 	default:
 		return
@@ -54,18 +54,18 @@ func (v votes) check(n *node, f *wire.Frame) {
 		return
 	}
 	switch at := (position{f.Group, f.Epoch, b.seq}); b.kind {
-	case pbft.KindCheckpoint:
+	case message.KindCheckpoint:
 		other, known := v.checkpoints[at]
 		n.w.require(!known || other == digest, "I4: correct nodes disagree on checkpoint %d of group %d", b.seq, f.Group)
 		v.checkpoints[at] = digest
-	case pbft.KindViewChange:
+	case message.KindViewChange:
 		n.w.Coverage["view-change votes"]++
 		v.views[b.term] = max(v.views[b.term], b.view)
-	case pbft.KindNewView:
+	case message.KindNewView:
 		if b.view >= v.views[b.term] {
 			v.checkProposals(n, f)
 		}
-	case pbft.KindPrePrepare, pbft.KindPrepare:
+	case message.KindPrePrepare, message.KindPrepare:
 		n.w.require(b.view >= v.views[b.term], "I16: node %d voted in view %d of group %d, which it has left", n.id, b.view, f.Group)
 		n.w.tenures.voted(n.w, cfg, f)
 	}
@@ -80,7 +80,7 @@ func (v votes) checkProposals(n *node, newView *wire.Frame) {
 		f, err := wire.Decode(r.Bytes(wire.MaxFrame))
 		n.w.check(err)
 		vote := wire.NewReader(f.Body)
-		b := ballot{term{seat{n, f.Group}, f.Epoch}, pbft.KindPrePrepare, vote.U64(), vote.U64()}
+		b := ballot{term{seat{n, f.Group}, f.Epoch}, message.KindPrePrepare, vote.U64(), vote.U64()}
 		v.record(n, b, vote.Digest())
 	}
 }

@@ -3,9 +3,9 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // postdatedClaim is staleClaim with a slot that satisfies every horizon.
@@ -45,15 +45,15 @@ func (a *staleAudit) send(n *node, to auth.PublicKey, f *wire.Frame) bool {
 }
 
 // distort sends a lie in place of the node's own answer.
-func (v *voucher) distort(cfg *pbft.Config, to auth.PublicKey, own *pbft.ReadAnswer) {
+func (v *voucher) distort(cfg *message.Config, to auth.PublicKey, own *message.ReadAnswer) {
 	w, slot := v.n.w, own.Seq
 	switch v.claimFor(own) {
 	case farClaim:
-		slot += pick[pbft.Seq](w, 1000, 1<<40)
+		slot += pick[message.Seq](w, 1000, 1<<40)
 	case nearClaim:
-		slot += pbft.Seq(w.between(1, 4))
+		slot += message.Seq(w.between(1, 4))
 	case lowClaim:
-		slot -= min(slot, pick[pbft.Seq](w, 1, 5, 1<<40))
+		slot -= min(slot, pick[message.Seq](w, 1, 5, 1<<40))
 	default: // only a replica's first answer counts, so an echo must overtake this one
 		w.after(tick/2, func() { v.send(cfg, to, own) })
 		return
@@ -67,8 +67,8 @@ func (v *voucher) distort(cfg *pbft.Config, to auth.PublicKey, own *pbft.ReadAns
 }
 
 // echo repeats the answer of a correct replica that is behind.
-func (v *voucher) echo(cfg *pbft.Config, to auth.PublicKey, a *pbft.ReadAnswer) {
-	newest := pbft.Seq(len(v.n.w.truth.ledger(cfg.Group).slots))
+func (v *voucher) echo(cfg *message.Config, to auth.PublicKey, a *message.ReadAnswer) {
+	newest := message.Seq(len(v.n.w.truth.ledger(cfg.Group).slots))
 	if v.claimFor(a) != postdatedClaim {
 		v.overhear(cfg, to, a)
 	} else if a.Seq < newest {
@@ -78,8 +78,8 @@ func (v *voucher) echo(cfg *pbft.Config, to auth.PublicKey, a *pbft.ReadAnswer) 
 }
 
 // claiming returns a copy of an answer that names another slot.
-func claiming(a *pbft.ReadAnswer, slot pbft.Seq) *pbft.ReadAnswer {
-	lie := &pbft.ReadAnswer{Nonce: a.Nonce, Seq: slot, Items: slices.Clone(a.Items)}
+func claiming(a *message.ReadAnswer, slot message.Seq) *message.ReadAnswer {
+	lie := &message.ReadAnswer{Nonce: a.Nonce, Seq: slot, Items: slices.Clone(a.Items)}
 	if _, indexed := a.SlotRead(); indexed {
 		lie.Items = lie.Items[:len(lie.Items)-1]
 		lie.AnswerPoint(slot)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 type seeded struct{ *rand.Rand }

@@ -39,7 +39,7 @@ type part struct {
 	name  string // in a census
 }
 
-// New makes a walker that does not enter the given types, such as "host.localState", or the
+// New makes a walker that does not enter the given types, such as "internal/host.localState", or the
 // types of the given packages and of those below them, such as "internal/state".
 func New(outside ...string) *Walker {
 	return &Walker{outside: outside, shapes: map[reflect.Type]*shape{}, seen: map[object]struct{}{}}

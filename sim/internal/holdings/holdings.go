@@ -6,18 +6,19 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/heapwalk"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // outside are the replicated state with its caches, the last slot's results, the control plane, and what a host's driver gives it.
-var outside = []string{"host.Store", "host.Options", "host.Outbox", "host.Log", "auth.Signer", "auth.Verifier",
-	"host/internal/exec.Options", "host/internal/exec.Outcome", "host/internal/exec.derived",
-	"internal/state", "internal/cluster/directory", "internal/cluster/group", "machine", "merkle", "storage"}
+var outside = []string{"internal/host.Store", "internal/host.Options", "internal/host.Outbox", "internal/host.Log", "internal/base/auth.Signer", "internal/base/auth.Verifier",
+	"internal/host/exec.Options", "internal/host/exec.Outcome", "internal/host/exec.derived",
+	"internal/state", "internal/cluster/directory", "internal/cluster/group", "machine"}
 
 // Auditor checks the replicas of one run.
 type Auditor struct {
@@ -28,10 +29,10 @@ type Auditor struct {
 
 // inventory is what one replica holds. Its lists have no fixed order.
 type inventory struct {
-	cfg      *pbft.Config
+	cfg      *message.Config
 	core     *pbft.Replica
 	frames   []*wire.Frame // other than requests and evidence
-	requests []*pbft.Request
+	requests []*message.Request
 	reads    map[auth.PublicKey]int // bytes by client
 	evidence [quorum.MaxN]int       // bytes by culprit
 	fetches  int                    // of state
@@ -46,14 +47,14 @@ func New() *Auditor {
 		return true
 	})
 	account(a, func(in *inventory, f *wire.Frame) { in.frames = append(in.frames, f) })
-	account(a, func(in *inventory, q *pbft.Request) { in.requests = append(in.requests, q) })
-	account(a, func(in *inventory, _ *pbft.StateFetch) { in.fetches++ })
+	account(a, func(in *inventory, q *message.Request) { in.requests = append(in.requests, q) })
+	account(a, func(in *inventory, _ *message.StateFetch) { in.fetches++ })
 	account(a, func(in *inventory, r *pbft.Reading) {
 		for _, op := range r.Read.Ops {
 			in.reads[r.Client] += len(op)
 		}
 	})
-	account(a, func(in *inventory, e *pbft.Evidence) {
+	account(a, func(in *inventory, e *message.Evidence) {
 		for _, f := range e.Frames {
 			in.evidence[e.Culprit] += len(f.Raw())
 		}
@@ -77,7 +78,7 @@ func (a *Auditor) Event(e pbft.Event) {
 }
 
 // Check describes a bound that a host exceeds between two rounds, or returns "". cfg is that of its present epoch.
-func (a *Auditor) Check(h *host.Host, cfg *pbft.Config) string {
+func (a *Auditor) Check(h *host.Host, cfg *message.Config) string {
 	in := &inventory{cfg: cfg, reads: map[auth.PublicKey]int{}}
 	a.found = in
 	other := a.walker.Size(h)
@@ -118,22 +119,22 @@ func (in *inventory) limit(have, most int, format string, args ...any) {
 func (in *inventory) checkPeers() {
 	n, q, log := len(in.cfg.Members), in.cfg.Size().Quorum(), int(in.cfg.Params.Log)
 	changes := n + 2*q // the newest of each member, and those of two NewViews
-	votes := map[pbft.Kind]int{
-		pbft.KindPrePrepare: (changes + 6) * log,
-		pbft.KindPrepare:    (changes + 6) * log,
-		pbft.KindCommit:     2 * log, // its own, which wait for a sync
-		pbft.KindCheckpoint: changes + 2*log,
-		pbft.KindViewChange: (q + 2) * q * (log + 2),
-		pbft.KindNewView:    2 * (log + q),
+	votes := map[message.Kind]int{
+		message.KindPrePrepare: (changes + 6) * log,
+		message.KindPrepare:    (changes + 6) * log,
+		message.KindCommit:     2 * log, // its own, which wait for a sync
+		message.KindCheckpoint: changes + 2*log,
+		message.KindViewChange: (q + 2) * q * (log + 2),
+		message.KindNewView:    2 * (log + q),
 	}
 	type share struct {
 		author uint16
-		kind   pbft.Kind
+		kind   message.Kind
 	}
 	held := map[share]int{}
 	var shares []share
 	for _, f := range in.frames {
-		if s := (share{f.Author, pbft.Kind(f.Kind)}); s.kind != pbft.KindBatch {
+		if s := (share{f.Author, message.Kind(f.Kind)}); s.kind != message.KindBatch {
 			if held[s] == 0 {
 				shares = append(shares, s)
 			}
@@ -144,7 +145,7 @@ func (in *inventory) checkPeers() {
 		in.limit(held[s], votes[s.kind]*voteBytes, "bytes of %s frames for replica %d", s.kind, s.author)
 	}
 	for id := range n {
-		in.limit(in.evidence[id], pbft.MaxBook/n, "bytes of evidence against replica %d", id)
+		in.limit(in.evidence[id], message.MaxBook/n, "bytes of evidence against replica %d", id)
 	}
 }
 

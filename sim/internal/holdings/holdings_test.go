@@ -4,27 +4,28 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // newInventory has nothing pending. Its window is one slot, and its client quota one request of addRequest.
 func newInventory() *inventory {
-	p := pbft.Defaults()
+	p := message.Defaults()
 	p.Window, p.ClientSize = 1, 1500
-	return &inventory{cfg: &pbft.Config{Members: []auth.PublicKey{{1}, {2}, {3}, {4}}, Params: p}, core: &pbft.Replica{}}
+	return &inventory{cfg: &message.Config{Members: []auth.PublicKey{{1}, {2}, {3}, {4}}, Params: p}, core: &pbft.Replica{}}
 }
 
-func (in *inventory) addRequest() *pbft.Request {
-	header := pbft.Request{Keyspace: []byte("k"), Number: uint64(len(in.requests) + 1)}
-	q := pbft.NewRequest(in.cfg, idealsig.Signer{Key: auth.PublicKey{9}}, header, [][]byte{make([]byte, 1000)})
+func (in *inventory) addRequest() *message.Request {
+	header := message.Request{Keyspace: []byte("k"), Number: uint64(len(in.requests) + 1)}
+	q := message.NewRequest(in.cfg, idealsig.Signer{Key: auth.PublicKey{9}}, header, [][]byte{make([]byte, 1000)})
 	in.requests = append(in.requests, q)
 	return q
 }
 
-func (in *inventory) addFrame(kind pbft.Kind, author uint16, body []byte) wire.Digest {
+func (in *inventory) addFrame(kind message.Kind, author uint16, body []byte) wire.Digest {
 	f := wire.Encode(wire.Header{Kind: uint8(kind), Author: author}, body)
 	in.frames = append(in.frames, f)
 	return f.Digest()
@@ -36,7 +37,7 @@ func (in *inventory) addBatch() wire.Digest {
 	body.U64(1) // time
 	body.U16(1) // requests
 	d := in.addRequest().Frame().Digest()
-	return in.addFrame(pbft.KindBatch, wire.NoAuthor, append(body.B, d[:]...))
+	return in.addFrame(message.KindBatch, wire.NoAuthor, append(body.B, d[:]...))
 }
 
 // expect requires exactly these findings since the last call.
@@ -68,7 +69,7 @@ func TestEveryRequestNeedsAReason(t *testing.T) {
 }
 
 func TestPendingRequestsAreChargedToTheirClient(t *testing.T) {
-	in, pending := newInventory(), map[wire.Digest]*pbft.Request{}
+	in, pending := newInventory(), map[wire.Digest]*message.Request{}
 	for _, want := range [][]string{nil, {"requests for client 09"}} {
 		for range 9 { // four reserved places and five quotas
 			q := in.addRequest()
@@ -82,13 +83,13 @@ func TestPendingRequestsAreChargedToTheirClient(t *testing.T) {
 func TestFramesAreChargedToTheirAuthor(t *testing.T) {
 	in := newInventory()
 	overHalf := make([]byte, int(in.cfg.Params.Log)*voteBytes)
-	in.addFrame(pbft.KindCommit, 1, overHalf)
-	in.addFrame(pbft.KindCommit, 2, overHalf)
+	in.addFrame(message.KindCommit, 1, overHalf)
+	in.addFrame(message.KindCommit, 2, overHalf)
 	in.checkPeers()
 	in.expect(t)
-	in.addFrame(pbft.KindCommit, 2, overHalf)
-	in.addFrame(pbft.KindStatus, 3, nil)
-	in.evidence[0] = pbft.MaxBook
+	in.addFrame(message.KindCommit, 2, overHalf)
+	in.addFrame(message.KindStatus, 3, nil)
+	in.evidence[0] = message.MaxBook
 	in.checkPeers()
 	in.expect(t, "commit frames for replica 2", "status frames for replica 3", "evidence against replica 0")
 }

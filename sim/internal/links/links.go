@@ -3,7 +3,7 @@ package links
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 // The constants of package transport.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
 )
 
 type clock struct {

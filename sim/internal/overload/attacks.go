@@ -1,7 +1,7 @@
 package overload
 
 import (
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 )
 
@@ -57,6 +57,6 @@ func (h *host) attack() {
 // newSession returns a frame that differs from all others.
 func (h *host) newSession(kind frameKind) frame {
 	h.tokens++
-	q := pbft.Request{Keyspace: []byte("attack"), Session: sessionID(h.id, 1<<30+uint32(h.tokens)), Number: 1}
-	return frame{kind: kind, content: pbft.NewRequest(h.w.cfg, idealsig.Signer{Key: h.key}, q, [][]byte{leaseOp}).Frame()}
+	q := message.Request{Keyspace: []byte("attack"), Session: sessionID(h.id, 1<<30+uint32(h.tokens)), Number: 1}
+	return frame{kind: kind, content: message.NewRequest(h.w.cfg, idealsig.Signer{Key: h.key}, q, [][]byte{leaseOp}).Frame()}
 }

@@ -2,7 +2,7 @@
 //
 // Whether a correct client is taken for a flood depends on how long the node needs for each handshake and frame, and on what
 // the client does meanwhile. The other simulators have no such times. This one runs the real rules of both sides, which are
-// package admission and pbft.Client, and models what lies between them:
+// package admission and session.Client, and models what lies between them:
 //
 //  1. Each of four nodes has one CPU, for which its goroutines queue. All work takes some of its time (cpu.go).
 //  2. A host dials each node, and the node's Acceptor decides about the connection (link.go, server.go).

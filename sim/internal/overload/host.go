@@ -8,11 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/admission"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 )
 
 // query stands for the bytes of any read.
-var query = wire.Encode(wire.Header{Kind: uint8(pbft.KindRead)}, make([]byte, 64))
+var query = wire.Encode(wire.Header{Kind: uint8(message.KindRead)}, make([]byte, 64))
 
 // host is a process with one client. Like package client, it has a session for each keyspace.
 type host struct {
@@ -40,10 +41,10 @@ type host struct {
 	awake   bool
 	stepAt  time.Duration // of a step that is planned
 
-	sessions map[uint32]*session // by keyspace
-	active   []*session          // those that want the clock
-	timing   pbft.Timing
-	window   pbft.SharedWindow
+	sessions map[uint32]*hostSession // by keyspace
+	active   []*hostSession          // those that want the clock
+	timing   session.Timing
+	window   session.SharedWindow
 	value    []byte
 	calls    map[uint64]func(done bool) // under way, by token
 	tokens   uint64
@@ -53,15 +54,15 @@ type host struct {
 	last     *wire.Frame // its newest request
 }
 
-type session struct {
-	*pbft.Client
+type hostSession struct {
+	*session.Client
 	active, wakes bool
 }
 
 func newHost(w *world, fleet, id int) *host {
 	f := &w.Fleets[fleet]
 	h := &host{Fleet: f, result: &w.result.Fleets[fleet], w: w, id: len(w.hosts),
-		sessions: map[uint32]*session{}, calls: map[uint64]func(bool){}, value: make([]byte, cmp.Or(f.Bytes, 160)), owed: w.random.IntN(100)}
+		sessions: map[uint32]*hostSession{}, calls: map[uint64]func(bool){}, value: make([]byte, cmp.Or(f.Bytes, 160)), owed: w.random.IntN(100)}
 	if f.AmongFirst {
 		fleet = 0
 	}
@@ -126,7 +127,7 @@ func (h *host) hasQuorum() bool {
 	return up >= h.w.cfg.Size().Quorum()
 }
 
-func (h *host) ticks() pbft.Ticks { return 1 + pbft.Ticks(h.w.now/tick) }
+func (h *host) ticks() message.Ticks { return 1 + message.Ticks(h.w.now/tick) }
 
 // wake plans a step, and asks for ticks.
 func (h *host) wake() {
@@ -162,7 +163,7 @@ func (h *host) tick() bool {
 func (h *host) step() {
 	flush := h.hasQuorum()
 	for _, s := range h.active { // calls that end may add some
-		var out pbft.ClientEffects
+		var out session.ClientEffects
 		s.Clock(h.ticks(), &out)
 		if flush {
 			s.Flush(&out)
@@ -172,7 +173,7 @@ func (h *host) step() {
 		s.wakes = out.Wake
 		h.apply(&out)
 	}
-	h.active = slices.DeleteFunc(h.active, func(s *session) bool {
+	h.active = slices.DeleteFunc(h.active, func(s *hostSession) bool {
 		s.active = s.wakes || s.Pending() > 0
 		return !s.active
 	})
@@ -199,7 +200,7 @@ func (h *host) write(then func()) {
 	})
 }
 
-func sessionID(host int, keyspace uint32) (id pbft.SessionID) {
+func sessionID(host int, keyspace uint32) (id message.SessionID) {
 	binary.BigEndian.PutUint32(id[8:], uint32(host))
 	binary.BigEndian.PutUint32(id[12:], keyspace)
 	return id
@@ -208,11 +209,11 @@ func sessionID(host int, keyspace uint32) (id pbft.SessionID) {
 func (h *host) submit(keyspace uint32, op []byte, deadline time.Duration, then func(done bool)) {
 	s := h.sessions[keyspace]
 	if s == nil {
-		params := pbft.ClientDefaults()
+		params := session.ClientDefaults()
 		if keyspace == leaseKeyspace {
 			params.Retry = renewalRetry
 		}
-		s = &session{Client: pbft.NewClient(h.w.cfg, params, idealsig.Signer{Key: h.key}, fmt.Append(nil, "k", keyspace), sessionID(h.id, keyspace))}
+		s = &hostSession{Client: session.NewClient(h.w.cfg, params, idealsig.Signer{Key: h.key}, fmt.Append(nil, "k", keyspace), sessionID(h.id, keyspace))}
 		s.ShareTiming(&h.timing)
 		if !h.Released {
 			s.RepeatOnLoss()
@@ -223,7 +224,7 @@ func (h *host) submit(keyspace uint32, op []byte, deadline time.Duration, then f
 		h.sessions[keyspace] = s
 	}
 	if !s.active {
-		s.Clock(h.ticks(), &pbft.ClientEffects{})
+		s.Clock(h.ticks(), &session.ClientEffects{})
 		s.active, h.active = true, append(h.active, s)
 	}
 	h.tokens++
@@ -231,28 +232,28 @@ func (h *host) submit(keyspace uint32, op []byte, deadline time.Duration, then f
 	if h.Attack == None {
 		h.w.calls++
 	}
-	s.Submit(h.tokens, op, 1+pbft.Ticks(deadline/tick))
+	s.Submit(h.tokens, op, 1+message.Ticks(deadline/tick))
 	h.wake()
 }
 
 // receive takes a reply. One of a new epoch makes the host read the directory, and dial the new member.
-func (h *host) receive(from, epoch int, p *pbft.Reply) {
+func (h *host) receive(from, epoch int, p *message.Reply) {
 	if old := h.links[replaced]; old.epoch < epoch {
 		old.current = nil
 		h.sendToAll(frame{kind: read, content: query})
 		h.open(replaced)
 	}
 	if s := h.sessions[binary.BigEndian.Uint32(p.Session[12:])]; s != nil {
-		var out pbft.ClientEffects
+		var out session.ClientEffects
 		s.Receive(from, p, &out)
 		h.apply(&out)
 	}
 }
 
-func (h *host) apply(out *pbft.ClientEffects) {
+func (h *host) apply(out *session.ClientEffects) {
 	for _, s := range out.Sends {
 		h.last = s.Frame
-		if s.To == pbft.ToAll {
+		if s.To == message.ToAll {
 			h.sendToAll(frame{content: s.Frame})
 		} else {
 			h.links[s.To].send(frame{content: s.Frame})
@@ -264,7 +265,7 @@ func (h *host) apply(out *pbft.ClientEffects) {
 		if h.Attack == None {
 			h.w.calls--
 		}
-		then(d.Outcome == pbft.OutcomeDone)
+		then(d.Outcome == session.OutcomeDone)
 		h.wake()
 	}
 }

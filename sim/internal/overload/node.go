@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/admission"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // frameKind is what a frame asks of a node.
@@ -17,9 +17,9 @@ const (
 	forged            // a request with a false signature
 	read
 	scan
-	junk    // a vote with a false signature
-	fetch   // of a faulty replica, which a node cannot tell from a needed one
-	message // of a correct replica
+	junk        // a vote with a false signature
+	fetch       // of a faulty replica, which a node cannot tell from a needed one
+	peerMessage // of a correct replica
 )
 
 type frame struct {
@@ -106,7 +106,7 @@ func (n *node) round() {
 // post has the node handle a message of a replica, once that has arrived.
 func (n *node) post(at time.Duration, handle func()) {
 	n.w.at(at, func() {
-		n.queue.Push(n.peers, frame{kind: message, handle: func() {
+		n.queue.Push(n.peers, frame{kind: peerMessage, handle: func() {
 			n.w.result.SlowestVote = max(n.w.result.SlowestVote, n.clock-at)
 			handle()
 		}})
@@ -154,25 +154,25 @@ func (n *node) Parked(frame, admission.Call)      {}
 func (n *node) Connections(key admission.Key) int { return n.server.acceptor.LinksOf(key) }
 
 func (n *node) Describe(f frame) admission.Call {
-	if f.kind == message {
+	if f.kind == peerMessage {
 		return admission.Call{}
 	}
 	n.spend(frameTime)
 	c := admission.Call{Frame: f.content, Client: f.from.host.key}
 	switch f.kind {
 	case request, forged:
-		c.Kind, c.Connection, c.Operations = admission.Request, &f.from.admission, pbft.OperationsOf(f.content)
-		c.ID.Thread, c.ID.Number, c.Identified = pbft.RequestOf(f.content)
+		c.Kind, c.Connection, c.Operations = admission.Request, &f.from.admission, message.OperationsOf(f.content)
+		c.ID.Thread, c.ID.Number, c.Identified = message.RequestOf(f.content)
 	case read, scan:
 		c.Kind, c.Connection = admission.Read, &f.from.admission
-	case junk, fetch, message:
+	case junk, fetch, peerMessage:
 	}
 	return c
 }
 
 func (n *node) Deliver(f frame, c admission.Call) bool {
 	switch f.kind {
-	case message:
+	case peerMessage:
 		n.spend(voteTime)
 		f.handle()
 		return true

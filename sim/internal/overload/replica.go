@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/admission"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -29,7 +29,7 @@ const (
 
 // slot is a batch, and how far the nodes are with it.
 type slot struct {
-	seq      pbft.Seq
+	seq      message.Seq
 	requests []admission.Call
 	voted    [groupSize]bool
 	votes    [groupSize]int // that each node has received
@@ -46,7 +46,7 @@ type replica struct {
 	missing  map[admission.RequestID]bool           // named by a slot
 	refused  map[admission.RequestID]bool           // as Busy, and not held since
 	slots    []*slot                                // known and not executed, ascending
-	executed pbft.Seq
+	executed message.Seq
 
 	writtenAt time.Duration // when its disk has taken the requests of the slots that it has voted for
 
@@ -62,7 +62,7 @@ func newReplica(n *node, id int) replica {
 }
 
 // cached returns the reply to a request that this replica has executed, or nil.
-func (r *replica) cached(id admission.RequestID) *pbft.Reply {
+func (r *replica) cached(id admission.RequestID) *message.Reply {
 	if p := r.node.w.replies[id]; p != nil && p.Seq <= r.executed {
 		return p
 	}
@@ -86,7 +86,7 @@ func (r *replica) admit(c admission.Call) bool {
 	case r.holds(c.ID):
 	case (len(r.pool) >= limit || r.pending[c.Client] >= ownLimit) && !r.missing[c.ID]:
 		r.refused[c.ID] = true
-		r.reply(c, &pbft.Reply{Session: c.ID.Thread, Number: c.ID.Number, Status: pbft.Busy})
+		r.reply(c, &message.Reply{Session: c.ID.Thread, Number: c.ID.Number, Status: message.Busy})
 	default:
 		r.hold(c)
 		r.advance()
@@ -217,9 +217,9 @@ func (r *replica) execute(s *slot) {
 		if w.replies[c.ID] == nil {
 			var results wire.Writer
 			for range c.Operations {
-				pbft.EncodeResults(&results, []byte{1})
+				message.EncodeResults(&results, []byte{1})
 			}
-			w.replies[c.ID] = &pbft.Reply{Session: c.ID.Thread, Number: c.ID.Number, Seq: s.seq, Digest: pbft.ResultDigest(results.B), Full: true, Result: results.B}
+			w.replies[c.ID] = &message.Reply{Session: c.ID.Thread, Number: c.ID.Number, Seq: s.seq, Digest: message.ResultDigest(results.B), Full: true, Result: results.B}
 		}
 		r.pending[c.Client]--
 		delete(r.pool, c.ID)
@@ -227,7 +227,7 @@ func (r *replica) execute(s *slot) {
 	}
 }
 
-func (r *replica) reply(c admission.Call, p *pbft.Reply) {
+func (r *replica) reply(c admission.Call, p *message.Reply) {
 	n, w := r.node, r.node.w
 	n.spend(replyTime)
 	n.scheduler.Replied(c.Client, c.ID)

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/admission"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 type world struct {
 	Scenario
 	result Result
-	cfg    *pbft.Config
+	cfg    *message.Config
 	random *rand.Rand
 	now    time.Duration
 	events events
@@ -35,14 +35,14 @@ type world struct {
 	idling     idling
 	backingOff [groupSize]int // links that each node has turned away, until their next attempts
 
-	replies map[admission.RequestID]*pbft.Reply // of all requests that some node has executed
-	lastSeq pbft.Seq                            // that was proposed
-	epoch   int                                 // counts the replaced members
+	replies map[admission.RequestID]*message.Reply // of all requests that some node has executed
+	lastSeq message.Seq                            // that was proposed
+	epoch   int                                    // counts the replaced members
 }
 
 // Run simulates a scenario until the calls of its correct hosts have ended.
 func Run(s Scenario) Result {
-	w := &world{Scenario: s, cfg: &pbft.Config{Params: pbft.Defaults()}, random: rand.New(rand.NewPCG(s.Seed, 0)), replies: map[admission.RequestID]*pbft.Reply{}}
+	w := &world{Scenario: s, cfg: &message.Config{Params: message.Defaults()}, random: rand.New(rand.NewPCG(s.Seed, 0)), replies: map[admission.RequestID]*message.Reply{}}
 	w.result.Fleets = make([]FleetResult, len(s.Fleets))
 	for id := range groupSize {
 		w.cfg.Members = append(w.cfg.Members, auth.PublicKey{0: replicaKey, 1: byte(id)})

@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Excuse names the reason why something is no violation. The empty one excuses nothing.
@@ -30,23 +31,23 @@ const (
 
 // Watch follows the views of one group in one epoch.
 type Watch struct {
-	cfg     *pbft.Config
+	cfg     *message.Config
 	correct func(id int) bool
 
-	view    pbft.View               // the highest that a correct replica has asked for or entered
-	since   pbft.Ticks              // when the first did
-	top     pbft.Seq                // the highest slot that its primary has proposed
-	voters  map[pbft.Seq]quorum.Set // of the slots proposed since the last disturbance, until the view settles
-	open    []pbft.Seq              // ascending: the slots proposed in this view that no correct replica has committed
-	done    map[pbft.Seq]bool       // the slots that one has committed, in any view
+	view    message.View               // the highest that a correct replica has asked for or entered
+	since   message.Ticks              // when the first did
+	top     message.Seq                // the highest slot that its primary has proposed
+	voters  map[message.Seq]quorum.Set // of the slots proposed since the last disturbance, until the view settles
+	open    []message.Seq              // ascending: the slots proposed in this view that no correct replica has committed
+	done    map[message.Seq]bool       // the slots that one has committed, in any view
 	settled bool
 
-	unsettledAt pbft.Ticks // of the last event before the view settled
+	unsettledAt message.Ticks // of the last event before the view settled
 }
 
 // New makes a Watch.
-func New(cfg *pbft.Config, correct func(id int) bool) *Watch {
-	return &Watch{cfg: cfg, correct: correct, voters: map[pbft.Seq]quorum.Set{}, done: map[pbft.Seq]bool{}}
+func New(cfg *message.Config, correct func(id int) bool) *Watch {
+	return &Watch{cfg: cfg, correct: correct, voters: map[message.Seq]quorum.Set{}, done: map[message.Seq]bool{}}
 }
 
 // Settled reports whether leaving the present view would be a violation.
@@ -64,17 +65,17 @@ func (w *Watch) Sent(f *wire.Frame, timely bool) {
 	if !timely {
 		defer w.Disturb()
 	}
-	kind := pbft.Kind(f.Kind)
-	if kind != pbft.KindPrePrepare && (kind != pbft.KindPrepare || len(w.voters) == 0) {
+	kind := message.Kind(f.Kind)
+	if kind != message.KindPrePrepare && (kind != message.KindPrepare || len(w.voters) == 0) {
 		return
 	}
-	m, err := pbft.Decode(w.cfg, f)
+	m, err := message.Decode(w.cfg, f)
 	if err != nil {
 		return
 	}
 	v, _ := m.Vote()
 	voters, counts := w.voters[v.Seq]
-	if v.View == w.view && kind == pbft.KindPrePrepare && v.Seq > w.top {
+	if v.View == w.view && kind == message.KindPrePrepare && v.Seq > w.top {
 		w.top, counts = v.Seq, true
 		if !w.done[v.Seq] { // a primary also repeats what its NewView has proposed again
 			w.open = append(w.open, v.Seq)
@@ -86,14 +87,14 @@ func (w *Watch) Sent(f *wire.Frame, timely bool) {
 	voters.Add(m.Author())
 	w.voters[v.Seq] = voters
 	// A replica that has crashed abstains up to some slot. Its vote for a later one does not help those.
-	stuck := func(seq pbft.Seq) bool { return seq < v.Seq && !w.hasAllVotes(seq) }
+	stuck := func(seq message.Seq) bool { return seq < v.Seq && !w.hasAllVotes(seq) }
 	if w.hasAllVotes(v.Seq) && !slices.ContainsFunc(w.open, stuck) {
 		w.settled = true
 		clear(w.voters)
 	}
 }
 
-func (w *Watch) hasAllVotes(seq pbft.Seq) bool {
+func (w *Watch) hasAllVotes(seq message.Seq) bool {
 	for id := range w.cfg.Members {
 		if w.correct(id) && !w.voters[seq].Has(id) {
 			return false
@@ -103,14 +104,14 @@ func (w *Watch) hasAllVotes(seq pbft.Seq) bool {
 }
 
 // Committed must be told the slots that correct replicas commit.
-func (w *Watch) Committed(seq pbft.Seq) {
+func (w *Watch) Committed(seq message.Seq) {
 	w.done[seq] = true
-	w.open = slices.DeleteFunc(w.open, func(open pbft.Seq) bool { return open == seq })
+	w.open = slices.DeleteFunc(w.open, func(open message.Seq) bool { return open == seq })
 }
 
 // Event must be told the events of correct replicas. If a correct primary loses its view,
 // Event returns either a description of the violation or the excuse.
-func (w *Watch) Event(now pbft.Ticks, id int, e pbft.Event) (violation string, excuse Excuse) {
+func (w *Watch) Event(now message.Ticks, id int, e pbft.Event) (violation string, excuse Excuse) {
 	if !w.settled {
 		w.unsettledAt = now
 	}
@@ -129,17 +130,17 @@ func (w *Watch) Event(now pbft.Ticks, id int, e pbft.Event) (violation string, e
 }
 
 // excuse returns why the present view may end for this reason, if it may.
-func (w *Watch) excuse(now pbft.Ticks, why pbft.Reason) Excuse {
+func (w *Watch) excuse(now message.Ticks, why message.Reason) Excuse {
 	switch {
 	case !w.settled:
 		return Unsettled
-	case why == pbft.ReasonAlone && now-w.since >= 2*w.cfg.Params.ViewMax*99/100: // the margin is for the drift of clocks
+	case why == message.ReasonAlone && now-w.since >= 2*w.cfg.Params.ViewMax*99/100: // the margin is for the drift of clocks
 		return yielded
-	case why == pbft.ReasonSlow && now-w.unsettledAt < w.cfg.Params.ViewTimeout:
+	case why == message.ReasonSlow && now-w.unsettledAt < w.cfg.Params.ViewTimeout:
 		return earlyVerdict
-	case why == pbft.ReasonStop:
+	case why == message.ReasonStop:
 		return cleanStop
-	case why == pbft.ReasonZone:
+	case why == message.ReasonZone:
 		return zoneChange
 	}
 	return ""

@@ -3,28 +3,29 @@ package tenure
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // newWatch watches four replicas, of which the last is faulty.
 func newWatch() *Watch {
-	return New(&pbft.Config{Members: []auth.PublicKey{{1}, {2}, {3}, {4}}, Params: pbft.Defaults()}, func(id int) bool { return id != 3 })
+	return New(&message.Config{Members: []auth.PublicKey{{1}, {2}, {3}, {4}}, Params: message.Defaults()}, func(id int) bool { return id != 3 })
 }
 
 // vote has replicas vote for a slot on timely links.
-func vote(w *Watch, view pbft.View, seq pbft.Seq, ids ...int) {
+func vote(w *Watch, view message.View, seq message.Seq, ids ...int) {
 	for _, id := range ids {
 		w.Sent(voteBy(w.cfg, id, view, seq), true)
 	}
 }
 
-func voteBy(cfg *pbft.Config, id int, view pbft.View, seq pbft.Seq) *wire.Frame {
-	kind, digest := pbft.KindPrepare, wire.Digest{1}
+func voteBy(cfg *message.Config, id int, view message.View, seq message.Seq) *wire.Frame {
+	kind, digest := message.KindPrepare, wire.Digest{1}
 	if id == cfg.Primary(view) {
-		kind = pbft.KindPrePrepare
+		kind = message.KindPrePrepare
 	}
 	var body wire.Writer
 	body.U64(uint64(view))
@@ -49,7 +50,7 @@ func TestViewSettlesOnAFreshSlotWithEveryCorrectVote(t *testing.T) {
 	w.Sent(voteBy(w.cfg, 0, 0, 3), false)
 	vote(w, 0, 3, 0, 1, 2)
 	expect(false, "the repetition of a slot from a time of faults")
-	if text, excuse := w.Event(0, 1, pbft.Event{Kind: pbft.EventLeft, View: 1, Reason: pbft.ReasonTimeout}); text != "" || excuse != Unsettled {
+	if text, excuse := w.Event(0, 1, pbft.Event{Kind: pbft.EventLeft, View: 1, Reason: message.ReasonTimeout}); text != "" || excuse != Unsettled {
 		t.Errorf("leaving an unsettled view is reported as %q, with the excuse %q", text, excuse)
 	}
 	vote(w, 1, 3, 1, 0, 2)
@@ -57,15 +58,15 @@ func TestViewSettlesOnAFreshSlotWithEveryCorrectVote(t *testing.T) {
 }
 
 func TestLeavingASettledViewNeedsAnExcuse(t *testing.T) {
-	minute := 2 * pbft.Defaults().ViewMax
+	minute := 2 * message.Defaults().ViewMax
 	for _, x := range []struct {
-		why    pbft.Reason
-		age    pbft.Ticks
+		why    message.Reason
+		age    message.Ticks
 		excuse Excuse
 	}{
-		{pbft.ReasonTimeout, minute, ""}, {pbft.ReasonSlow, minute, ""}, {pbft.ReasonJoin, minute, ""}, {pbft.ReasonDisk, minute, ""},
-		{pbft.ReasonAlone, minute * 9 / 10, ""}, {pbft.ReasonAlone, minute, yielded}, {pbft.ReasonStop, 0, cleanStop}, {pbft.ReasonZone, 0, zoneChange},
-		{pbft.ReasonSlow, pbft.Defaults().ViewTimeout - 1, earlyVerdict}, {pbft.ReasonSlow, pbft.Defaults().ViewTimeout, ""}, {pbft.ReasonTimeout, 0, ""},
+		{message.ReasonTimeout, minute, ""}, {message.ReasonSlow, minute, ""}, {message.ReasonJoin, minute, ""}, {message.ReasonDisk, minute, ""},
+		{message.ReasonAlone, minute * 9 / 10, ""}, {message.ReasonAlone, minute, yielded}, {message.ReasonStop, 0, cleanStop}, {message.ReasonZone, 0, zoneChange},
+		{message.ReasonSlow, message.Defaults().ViewTimeout - 1, earlyVerdict}, {message.ReasonSlow, message.Defaults().ViewTimeout, ""}, {message.ReasonTimeout, 0, ""},
 	} {
 		w := newWatch()
 		w.Event(minute, 1, pbft.Event{Kind: pbft.EventEntered, View: 1})
@@ -81,7 +82,7 @@ func TestPrimaryThatStartsToLieMayLoseItsView(t *testing.T) {
 	w := newWatch()
 	vote(w, 0, 1, 0, 1, 2)
 	w.correct = func(id int) bool { return id != 0 }
-	if text, excuse := w.Event(0, 1, pbft.Event{Kind: pbft.EventLeft, View: 1, Reason: pbft.ReasonTimeout}); text != "" || excuse != "" {
+	if text, excuse := w.Event(0, 1, pbft.Event{Kind: pbft.EventLeft, View: 1, Reason: message.ReasonTimeout}); text != "" || excuse != "" {
 		t.Errorf("deposing a liar is reported as %q, with the excuse %q", text, excuse)
 	}
 }

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Kind names what a frame carries: a message of package pbft, a control message, or an update of a subscription.
@@ -45,25 +45,25 @@ func KindOf(f *wire.Frame) Kind {
 		}
 		return probeAnswerKind
 	}
-	return Kind(pbft.Kind(f.Kind).String())
+	return Kind(message.Kind(f.Kind).String())
 }
 
 // Kinds returns every kind in the product's tables.
 func Kinds() (all []Kind) {
-	for _, f := range specimens(&pbft.Config{}, 0, nil) {
+	for _, f := range specimens(&message.Config{}, 0, nil) {
 		all = append(all, KindOf(f))
 	}
 	return all
 }
 
 // specimens returns an empty, unsigned message of every kind in a member's name.
-func specimens(cfg *pbft.Config, self int, signer auth.Signer) (all []*wire.Frame) {
-	for kind := pbft.KindRequest; kind.String() != pbft.Kind(0).String(); kind++ {
-		m := message{Body: &struct{}{}, header: wire.Header{Kind: uint8(kind), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(self)}}
+func specimens(cfg *message.Config, self int, signer auth.Signer) (all []*wire.Frame) {
+	for kind := message.KindRequest; kind.String() != message.Kind(0).String(); kind++ {
+		m := parsed{Body: &struct{}{}, header: wire.Header{Kind: uint8(kind), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(self)}}
 		if layout := layouts[kind]; layout != nil {
 			m.Body = reflect.New(layout).Interface()
 		}
-		if fetch, ok := m.Body.(*pbft.Fetch); ok { // an empty one has nothing to change
+		if fetch, ok := m.Body.(*message.Fetch); ok { // an empty one has nothing to change
 			fetch.Digests = make([]wire.Digest, 1)
 		}
 		all = append(all, m.frame(signer))

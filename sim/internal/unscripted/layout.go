@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 	"reflect"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // A layout is a struct whose fields are those of a message's body, in order and at their
@@ -16,35 +16,35 @@ type (
 	request struct {
 		Keyspace      []byte
 		Client        auth.PublicKey
-		Session       pbft.SessionID
+		Session       message.SessionID
 		Number, Acked uint64
 		Ops           [][]byte
 	}
 	viewChange struct {
-		View     pbft.View
-		Stable   []message
+		View     message.View
+		Stable   []parsed
 		Prepared []struct {
-			Proposal message
-			Prepares []message
+			Proposal parsed
+			Prepares []parsed
 		}
 	}
 	newView struct {
-		View      pbft.View
+		View      message.View
 		Changes   []changeRef
-		Proposals []message
+		Proposals []parsed
 	}
 	changeRef struct {
 		Author uint16
 		Digest wire.Digest
 	}
 	status struct {
-		View             pbft.View
+		View             message.View
 		Active           bool
-		Stable, Executed pbft.Seq
+		Stable, Executed message.Seq
 		History          wire.Digest
 		Counter          uint64
 		Flags            uint8
-		Base             pbft.Seq
+		Base             message.Seq
 		Claims           []wire.Digest
 	}
 	have struct {
@@ -68,45 +68,45 @@ type (
 	}
 	report struct {
 		Nonce            uint64
-		View             pbft.View
+		View             message.View
 		Active           bool
-		Stable, Executed pbft.Seq
+		Stable, Executed message.Seq
 		State            []byte
 		Held             []struct {
 			ID      wire.Digest
-			Charge  pbft.Charge
+			Charge  message.Charge
 			Culprit uint16
 		}
 		Shown [][]byte
 	}
 )
 
-var layouts = map[pbft.Kind]reflect.Type{
-	pbft.KindRequest:    reflect.TypeFor[request](),
-	pbft.KindBatch:      reflect.TypeFor[pbft.Batch](),
-	pbft.KindPrePrepare: reflect.TypeFor[pbft.Vote](),
-	pbft.KindPrepare:    reflect.TypeFor[pbft.Vote](),
-	pbft.KindCommit:     reflect.TypeFor[pbft.Vote](),
-	pbft.KindReply:      reflect.TypeFor[pbft.Reply](),
-	pbft.KindCheckpoint: reflect.TypeFor[pbft.Checkpoint](),
-	pbft.KindViewChange: reflect.TypeFor[viewChange](),
-	pbft.KindNewView:    reflect.TypeFor[newView](),
-	pbft.KindStatus:     reflect.TypeFor[status](),
-	pbft.KindFetch:      reflect.TypeFor[pbft.Fetch](),
-	pbft.KindProbe:      reflect.TypeFor[pbft.Probe](),
-	pbft.KindReport:     reflect.TypeFor[report](),
-	pbft.KindStateFetch: reflect.TypeFor[pbft.StateFetch](),
-	pbft.KindStateBlob:  reflect.TypeFor[pbft.StateBlob](),
-	pbft.KindRead:       reflect.TypeFor[read](),
-	pbft.KindReadAnswer: reflect.TypeFor[pbft.ReadAnswer](),
-	pbft.KindEpochs:     reflect.TypeFor[epochs](),
-	pbft.KindWatch:      reflect.TypeFor[pbft.Watch](),
-	pbft.KindNews:       reflect.TypeFor[pbft.News](),
-	pbft.KindHave:       reflect.TypeFor[have](),
+var layouts = map[message.Kind]reflect.Type{
+	message.KindRequest:    reflect.TypeFor[request](),
+	message.KindBatch:      reflect.TypeFor[message.Batch](),
+	message.KindPrePrepare: reflect.TypeFor[message.Vote](),
+	message.KindPrepare:    reflect.TypeFor[message.Vote](),
+	message.KindCommit:     reflect.TypeFor[message.Vote](),
+	message.KindReply:      reflect.TypeFor[message.Reply](),
+	message.KindCheckpoint: reflect.TypeFor[message.Checkpoint](),
+	message.KindViewChange: reflect.TypeFor[viewChange](),
+	message.KindNewView:    reflect.TypeFor[newView](),
+	message.KindStatus:     reflect.TypeFor[status](),
+	message.KindFetch:      reflect.TypeFor[message.Fetch](),
+	message.KindProbe:      reflect.TypeFor[message.Probe](),
+	message.KindReport:     reflect.TypeFor[report](),
+	message.KindStateFetch: reflect.TypeFor[message.StateFetch](),
+	message.KindStateBlob:  reflect.TypeFor[message.StateBlob](),
+	message.KindRead:       reflect.TypeFor[read](),
+	message.KindReadAnswer: reflect.TypeFor[message.ReadAnswer](),
+	message.KindEpochs:     reflect.TypeFor[epochs](),
+	message.KindWatch:      reflect.TypeFor[message.Watch](),
+	message.KindNews:       reflect.TypeFor[message.News](),
+	message.KindHave:       reflect.TypeFor[have](),
 }
 
-// message is a frame that has been taken apart.
-type message struct {
+// parsed is a frame that has been taken apart.
+type parsed struct {
 	Body     any // points to a layout
 	header   wire.Header
 	signed   bool
@@ -116,22 +116,22 @@ type message struct {
 }
 
 // parse takes a frame apart, and reports whether it fits the layout of its kind.
-func parse(f *wire.Frame) (message, bool) {
-	layout := layouts[pbft.Kind(f.Kind)]
+func parse(f *wire.Frame) (parsed, bool) {
+	layout := layouts[message.Kind(f.Kind)]
 	if layout == nil {
-		return message{}, false
+		return parsed{}, false
 	}
 	body, r := reflect.New(layout), wire.NewReader(f.Body)
 	decode(&r, body.Elem())
-	m := message{Body: body.Interface(), header: f.Header, signed: f.Signature != nil, original: f}
-	if pbft.Kind(f.Kind) == pbft.KindRequest && r.Left() == auth.DelegationSize {
+	m := parsed{Body: body.Interface(), header: f.Header, signed: f.Signature != nil, original: f}
+	if message.Kind(f.Kind) == message.KindRequest && r.Left() == auth.DelegationSize {
 		m.delegation = r.Raw(auth.DelegationSize)
 	}
 	return m, r.Done() == nil
 }
 
 // frame puts the message together. One that has not changed keeps its signature.
-func (m *message) frame(s auth.Signer) *wire.Frame {
+func (m *parsed) frame(s auth.Signer) *wire.Frame {
 	var w wire.Writer
 	encode(&w, reflect.ValueOf(m.Body).Elem(), s)
 	w.Raw(m.delegation)
@@ -149,7 +149,7 @@ func decode(r *wire.Reader, v reflect.Value) {
 	switch p := v.Addr().Interface().(type) {
 	case *[]byte:
 		*p = r.Bytes(wire.MaxFrame)
-	case *message:
+	case *parsed:
 		fits := false
 		if f, err := wire.Decode(r.Bytes(wire.MaxFrame)); err == nil {
 			*p, fits = parse(f)
@@ -175,7 +175,7 @@ func encode(w *wire.Writer, v reflect.Value, s auth.Signer) {
 	switch p := v.Addr().Interface().(type) {
 	case *[]byte:
 		w.Bytes(*p)
-	case *message:
+	case *parsed:
 		w.Bytes(p.frame(s).Raw())
 	default:
 		if v.Kind() == reflect.Slice {

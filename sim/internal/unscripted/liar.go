@@ -5,10 +5,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/fields"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -21,18 +21,18 @@ const (
 var (
 	allKinds = slices.Sorted(maps.Keys(layouts))
 	// namedKinds are those that messages refer to by digest.
-	namedKinds = []pbft.Kind{pbft.KindRequest, pbft.KindBatch, pbft.KindViewChange}
+	namedKinds = []message.Kind{message.KindRequest, message.KindBatch, message.KindViewChange}
 )
 
 // Liar makes the lies of one replica. Its memory is bounded by the run.
 type Liar struct {
 	signer  auth.Signer
-	cfg     *pbft.Config
+	cfg     *message.Config
 	self    int
 	mutator fields.Mutator
-	focus   []pbft.Kind // that Invent draws from
+	focus   []message.Kind // that Invent draws from
 
-	heard  map[pbft.Kind][]*wire.Frame // oldest first
+	heard  map[message.Kind][]*wire.Frame // oldest first
 	newest *wire.Frame
 	known  map[wire.Digest]*wire.Frame // what its lies have named
 	forged map[wire.Digest]bool
@@ -44,12 +44,12 @@ type Liar struct {
 
 // New makes a liar. It needs a Seat before it lies.
 func New(signer auth.Signer) *Liar {
-	return &Liar{signer: signer, focus: allKinds, heard: map[pbft.Kind][]*wire.Frame{},
+	return &Liar{signer: signer, focus: allKinds, heard: map[message.Kind][]*wire.Frame{},
 		known: map[wire.Digest]*wire.Frame{}, forged: map[wire.Digest]bool{}}
 }
 
 // Seat tells the liar its group's present epoch, and which member it is.
-func (l *Liar) Seat(cfg *pbft.Config, self int) {
+func (l *Liar) Seat(cfg *message.Config, self int) {
 	p := cfg.Params
 	l.cfg, l.self = cfg, self
 	l.mutator = fields.Mutator{MaxBytes: maxPadding,
@@ -65,12 +65,12 @@ func (l *Liar) Seat(cfg *pbft.Config, self int) {
 // Focus restricts Invent to about half of the kinds, so that it goes deeper into each.
 func (l *Liar) Focus(c fields.Chooser) {
 	sure := fields.Pick(c, allKinds)
-	l.focus = slices.DeleteFunc(slices.Clone(allKinds), func(k pbft.Kind) bool { return c.Choose(2) == 0 && k != sure })
+	l.focus = slices.DeleteFunc(slices.Clone(allKinds), func(k message.Kind) bool { return c.Choose(2) == 0 && k != sure })
 }
 
 // Observe shows the liar a frame that anybody has sent.
 func (l *Liar) Observe(f *wire.Frame) {
-	if kind := pbft.Kind(f.Kind); f != l.newest {
+	if kind := message.Kind(f.Kind); f != l.newest {
 		l.newest, l.heard[kind] = f, append(l.heard[kind], f)
 	}
 }
@@ -113,11 +113,11 @@ func (l *Liar) Invent(c fields.Chooser) []*wire.Frame {
 
 // Answer returns the frames that f asks for, if it is a Fetch of what a lie has named.
 func (l *Liar) Answer(f *wire.Frame) (frames []*wire.Frame) {
-	if pbft.Kind(f.Kind) != pbft.KindFetch {
+	if message.Kind(f.Kind) != message.KindFetch {
 		return nil
 	}
 	if m, ok := l.parse(f); ok {
-		for _, d := range m.Body.(*pbft.Fetch).Digests {
+		for _, d := range m.Body.(*message.Fetch).Digests {
 			if named := l.known[d]; named != nil {
 				frames = append(frames, named)
 			}
@@ -127,21 +127,21 @@ func (l *Liar) Answer(f *wire.Frame) (frames []*wire.Frame) {
 }
 
 // parse takes a frame apart. f may be nil.
-func (l *Liar) parse(f *wire.Frame) (message, bool) {
+func (l *Liar) parse(f *wire.Frame) (parsed, bool) {
 	if f == nil {
-		return message{}, false
+		return parsed{}, false
 	}
 	m, ok := parse(f)
 	if !ok {
-		if _, err := pbft.Decode(l.cfg, f); err == nil {
-			panic("unscripted: the layout of a " + pbft.Kind(f.Kind).String() + " is outdated; update layout.go")
+		if _, err := message.Decode(l.cfg, f); err == nil {
+			panic("unscripted: the layout of a " + message.Kind(f.Kind).String() + " is outdated; update layout.go")
 		}
 	}
 	return m, ok
 }
 
 // recall returns an overheard frame of a kind, mostly a recent one, or nil.
-func (l *Liar) recall(c fields.Chooser, kind pbft.Kind) *wire.Frame {
+func (l *Liar) recall(c fields.Chooser, kind message.Kind) *wire.Frame {
 	list := l.heard[kind]
 	if len(list) == 0 {
 		return nil
@@ -150,7 +150,7 @@ func (l *Liar) recall(c fields.Chooser, kind pbft.Kind) *wire.Frame {
 }
 
 // forge returns a message of a kind in the liar's name, or nil.
-func (l *Liar) forge(c fields.Chooser, kind pbft.Kind) *wire.Frame {
+func (l *Liar) forge(c fields.Chooser, kind message.Kind) *wire.Frame {
 	m, ok := l.parse(l.recall(c, kind))
 	if !ok || c.Choose(2) == 0 {
 		if composed, can := l.compose(c, kind); can {
@@ -170,7 +170,7 @@ func (l *Liar) forge(c fields.Chooser, kind pbft.Kind) *wire.Frame {
 
 // digest returns that of the frame that was sent last, or of an older or a forged one of any kind.
 func (l *Liar) digest(c fields.Chooser) wire.Digest {
-	f, kind := l.newest, fields.Pick(c, fields.Pick(c, [][]pbft.Kind{namedKinds, namedKinds, allKinds}))
+	f, kind := l.newest, fields.Pick(c, fields.Pick(c, [][]message.Kind{namedKinds, namedKinds, allKinds}))
 	switch how := c.Choose(3); {
 	case how == 2 && l.depth < 2:
 		l.depth++
@@ -188,11 +188,11 @@ func (l *Liar) digest(c fields.Chooser) wire.Digest {
 
 // seal signs a message, and reports whether it decodes. If the liar has the wrong role for it,
 // the message moves to the next view in which it has the right one.
-func (l *Liar) seal(m *message) (f *wire.Frame, decodes bool) {
+func (l *Liar) seal(m *parsed) (f *wire.Frame, decodes bool) {
 	var err error
 	for range l.cfg.Members {
 		f = m.frame(l.signer)
-		if _, err = pbft.Decode(l.cfg, f); !errors.Is(err, pbft.ErrAuthor) && !l.leadsOthersView(m) {
+		if _, err = message.Decode(l.cfg, f); !errors.Is(err, message.ErrAuthor) && !l.leadsOthersView(m) {
 			break
 		}
 		m.nextView()

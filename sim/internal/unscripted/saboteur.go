@@ -3,12 +3,12 @@ package unscripted
 import (
 	"math/rand/v2"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/fields"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Action is what a Saboteur does with a frame.
@@ -100,7 +100,7 @@ func NewSaboteur(c fields.Chooser, signer auth.Signer, longestEraMillis int64) *
 }
 
 // Seat tells the saboteur a group's present epoch, and which member its node is.
-func (s *Saboteur) Seat(cfg *pbft.Config, self int) {
+func (s *Saboteur) Seat(cfg *message.Config, self int) {
 	if s.seats[cfg.Group] == nil {
 		s.seats[cfg.Group] = New(s.signer)
 	}

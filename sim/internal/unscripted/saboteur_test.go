@@ -13,13 +13,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
-	"github.com/tagma-db/tagma/wire"
 )
 
-var fourMembers = &pbft.Config{Members: []auth.PublicKey{{1}, {2}, {3}, {4}}, Params: pbft.Defaults()}
+var fourMembers = &message.Config{Members: []auth.PublicKey{{1}, {2}, {3}, {4}}, Params: message.Defaults()}
 
 func newSaboteur(seed uint64) *Saboteur {
 	s := NewSaboteur(seeded{rand.New(rand.NewPCG(seed, 0))}, idealsig.Signer{Key: fourMembers.Members[2]}, 0)
@@ -53,7 +53,7 @@ func TestEveryKindIsSabotagedSelectively(t *testing.T) {
 // headers lists each place at which the product gives a frame its kind.
 var headers = []string{
 	// These frames cross links.
-	"pbft/internal/message uint8(kind)", "internal/cluster/control Kind", "internal/state/subscription Kind",
+	"internal/pbft/message uint8(kind)", "internal/cluster/control Kind", "internal/state/subscription Kind",
 	// These are signed statements, which are stored or nested in a message.
 	"auth kindDelegation", "internal/cluster/control kind", "internal/cluster/directory kind", "internal/cluster/files kindRecovery",
 	"internal/cluster/protocol kind", "placement kindChange",

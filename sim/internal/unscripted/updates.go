@@ -3,9 +3,9 @@ package unscripted
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/sim/internal/fields"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Tactic is what a liar does with the updates of a subscription.

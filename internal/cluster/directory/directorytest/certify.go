@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 )
 
 // Signer returns the same key for the same number.
@@ -34,7 +34,7 @@ func NewGroup(cluster wire.Digest, first int) *Group {
 		g.signers = append(g.signers, Signer(first+seat))
 		members.Nodes = append(members.Nodes, placement.Node{Key: g.signers[seat].Public()})
 	}
-	g.Epoch = directory.Origin{Members: members}.Epoch(&pbft.Config{Cluster: cluster, Params: pbft.Defaults()}, 0)
+	g.Epoch = directory.Origin{Members: members}.Epoch(&message.Config{Cluster: cluster, Params: message.Defaults()}, 0)
 	return g
 }
 
@@ -48,7 +48,7 @@ func (g *Group) stable(root, mark wire.Digest) []byte {
 	body.Raw(mark[:])
 	votes.U16(uint16(cfg.Size().Quorum()))
 	for seat, s := range g.signers[:cfg.Size().Quorum()] {
-		header := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(seat)}
+		header := wire.Header{Kind: uint8(message.KindCheckpoint), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(seat)}
 		votes.Bytes(wire.EncodeSigned(header, body.B, s.Sign).Raw())
 	}
 	return votes.B
@@ -84,5 +84,5 @@ func (g *Group) close(root wire.Digest, next *placement.Configuration) {
 	w.Bytes(next.Encode())
 	w.Bytes(g.stable(root, next.Digest()))
 	r := wire.NewReader(w.B)
-	g.Epoch = g.Epoch.After(g.Epoch.Config.Epoch, []*pbft.Closing{pbft.DecodeClosing(&r)})
+	g.Epoch = g.Epoch.After(g.Epoch.Config.Epoch, []*message.Closing{message.DecodeClosing(&r)})
 }

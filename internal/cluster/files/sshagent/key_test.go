@@ -15,9 +15,9 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/session"
 )
 
 var (
@@ -83,7 +83,7 @@ func TestFailureStopsTheCommandAndFurtherRequests(t *testing.T) {
 			wantError(t, sign(k), text)
 			wantError(t, sign(k), text)
 			wantError(t, ctx.Err(), "canceled")
-			return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "interrupted"}
+			return &advice.Error{Outcome: session.OutcomeUnknown, Cause: "interrupted"}
 		})
 		if wantError(t, err, text); !advice.Unknown(err) || a.asked.Load() != 1 || k.Err() == nil {
 			t.Errorf("after %d requests, the command ends with %#v", a.asked.Load(), err)

@@ -16,9 +16,9 @@ import (
 	"github.com/tagma-db/tagma/internal/server/auditlog"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/transport"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(m) }

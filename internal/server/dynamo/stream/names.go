@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Consumers store labels, shard IDs and sequence numbers for as long as they run, so all these are stored formats.

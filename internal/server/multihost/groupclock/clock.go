@@ -2,7 +2,7 @@ package groupclock
 
 import (
 	"github.com/tagma-db/tagma/internal/base/flow"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 )
 
 const (
@@ -29,7 +29,7 @@ const (
 type Group struct {
 	Size      quorum.Size
 	Self      int   // this member's seat
-	TimeBound int64 // pbft.Params.TimeBound
+	TimeBound int64 // message.Params.TimeBound
 }
 
 // tolerance is the difference between members that needs no correction.

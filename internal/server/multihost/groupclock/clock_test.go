@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 )
 
 const (

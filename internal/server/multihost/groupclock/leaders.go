@@ -1,6 +1,6 @@
 package groupclock
 
-import "github.com/tagma-db/tagma/quorum"
+import "github.com/tagma-db/tagma/internal/base/quorum"
 
 // patience is long enough for an alerted member to end the poll that it is in, and to step back
 // after two more, even if a liar makes each of them time out.

@@ -1,6 +1,6 @@
 package groupclock
 
-import "github.com/tagma-db/tagma/quorum"
+import "github.com/tagma-db/tagma/internal/base/quorum"
 
 // maxTime keeps differences of times from overflowing, whatever a member claims.
 const maxTime = 1 << 60

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 )
 
 // settled returns a group whose members have agreed and fallen silent. Their hosts are right.

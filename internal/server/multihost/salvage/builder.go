@@ -6,21 +6,21 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
-	second   pbft.Ticks = 100
-	patience            = 30 * second // without progress
-	overdue             = 10 * second // after which Awaited names a survivor
+	second   message.Ticks = 100
+	patience               = 30 * second // without progress
+	overdue                = 10 * second // after which Awaited names a survivor
 
 	maxBoot = 1 << 18 // a learner puts its boot into the high bits of numbers that must stay positive
 )
@@ -41,7 +41,7 @@ type Job struct {
 	Send func(to placement.Node, p control.Packet)
 	// Store returns the store for the state of a slot, in place of the last that it returned.
 	// It may have rows from an earlier attempt, but of no later slot.
-	Store func(slot pbft.Seq) (Store, error)
+	Store func(slot message.Seq) (Store, error)
 	// MaxOffer bounds the bytes of each survivor's Offer, which the builder keeps in memory.
 	MaxOffer uint64
 	// Boot must differ, in its low 18 bits, from that of the node's recent builders, whose answers may still arrive.
@@ -55,7 +55,7 @@ type Builder struct {
 	old   *directory.Group
 	terms *directory.Recovery
 
-	now, advanced pbft.Ticks
+	now, advanced message.Ticks
 	bytes         uint64
 	downloads     []*download // by survivor
 
@@ -158,7 +158,7 @@ func (b *Builder) Receive(survivor int, p control.Packet) {
 }
 
 // Tick does what is due, and reports whether all is fetched. After an error the builder is spent.
-func (b *Builder) Tick(now pbft.Ticks) (fetched bool, err error) {
+func (b *Builder) Tick(now message.Ticks) (fetched bool, err error) {
 	if b.now = now; b.logs == nil {
 		if err := b.fetchOffers(); err != nil || b.logs == nil {
 			return false, err
@@ -319,7 +319,7 @@ func (b *Builder) doubt(own Recovered, successor *Successor) string {
 // coverage judges the state of a slot. If that has ended its epoch, next is the digest of the next
 // members. They have acknowledged nothing if each of their quorums has a survivor that never joined them.
 // The verdict decides the successor's root, so all builds that run a protocol version must share it.
-func (b *Builder) coverage(executed pbft.Seq, next wire.Digest) Coverage {
+func (b *Builder) coverage(executed message.Seq, next wire.Digest) Coverage {
 	version := b.job.Directory.Protocol()
 	c := Coverage{Members: b.logs.Last().Config.Size(), Intact: b.intact, Known: b.logs.Known(version), Executed: executed, Outdated: b.logs.Outdated()}
 	switch step := b.old.Orders.Step; {
@@ -343,7 +343,7 @@ func (b *Builder) newestState() (_ *host.Remains, err error) {
 	return b.logs.Continue(b.sources[0].Point, o)
 }
 
-func (b *Builder) fill(into Store, successor *Successor) (state pbft.Checkpoint, err error) {
+func (b *Builder) fill(into Store, successor *Successor) (state message.Checkpoint, err error) {
 	o, s := b.job.Options, b.job.Directory
 	first := directory.Origin{Members: b.old.Seats.Members}.Epoch(o.Config, b.old.Successor)
 	o.Config, o.First, o.Store = first.Config, first.Members, into

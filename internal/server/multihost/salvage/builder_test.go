@@ -6,16 +6,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // survivor answers a builder's packet, or returns nil.
@@ -47,7 +47,7 @@ func build(t *testing.T, other survivor, destroyed ...int) (b *Builder, fetched 
 			id := slices.Index(first.Config.Members, to.Key)
 			b.Receive(id, control.Packet{Body: survivors[id](p)})
 		}})
-	for now := pbft.Ticks(0); now < 60*second && !fetched && err == nil; now += second {
+	for now := message.Ticks(0); now < 60*second && !fetched && err == nil; now += second {
 		fetched, err = b.Tick(now)
 	}
 	return b, fetched, err
@@ -100,14 +100,14 @@ func TestBuilderDoesNotCountAConvictedLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.job.Directory.Head = &directory.Head{}
-	b.job.Directory, b.intact = directorytest.Convicted(b.job.Directory, 1, pbft.ChargeEquivocation, 0), 0
+	b.job.Directory, b.intact = directorytest.Convicted(b.job.Directory, 1, message.ChargeEquivocation, 0), 0
 	if err := b.readOffers(); !errors.Is(err, directory.ErrLossy) {
 		t.Errorf("with one correct survivor of four: %v", err)
 	}
 }
 
 // slotRecord returns a log record that speaks of a slot.
-func slotRecord(epoch uint64, slot pbft.Seq) []byte {
+func slotRecord(epoch uint64, slot message.Seq) []byte {
 	const recExecuted = 9
 	var w wire.Writer
 	w.U8(recExecuted)
@@ -123,7 +123,7 @@ func TestSlotsBeyondAClosingAreNoLoss(t *testing.T) {
 	first := g.Epoch
 	g.Replace(3, directorytest.Signer(4))
 	closed := g.Epoch.Config.Base.Seq
-	for epoch, want := range []pbft.Seq{closed, closed + 1} {
+	for epoch, want := range []message.Seq{closed, closed + 1} {
 		log := Log{Closings: g.Epoch.Chain, Records: [][]byte{slotRecord(uint64(epoch), closed+1)}}
 		logs := Read(first, nil, []Log{log}, auth.Ed25519{})
 		if got := logs.Known(protocol.V3); got != closed+1 {

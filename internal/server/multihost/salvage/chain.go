@@ -1,9 +1,9 @@
 package salvage
 
 import (
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 )
 
 // Fork names two logs with different closings of the same epoch. Both closings verify, and correct members sign

@@ -5,15 +5,15 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Offer is what a survivor hands over besides its state.
@@ -42,9 +42,9 @@ func (x *Offer) Code(c *codec.Coder) {
 
 // fragments reports whether the survivor serves the rest of a damaged store, and the slot that this
 // has saved, or 0. The slot begins Spare, which earlier releases ignore.
-func (x *Offer) fragments() (slot pbft.Seq, ok bool) {
+func (x *Offer) fragments() (slot message.Seq, ok bool) {
 	r := wire.NewReader([]byte(x.Spare))
-	slot = pbft.Seq(r.U64())
+	slot = message.Seq(r.U64())
 	return slot, r.Err() == nil
 }
 
@@ -58,8 +58,8 @@ type Donor struct {
 	serve  server // nil: it has only a log
 }
 
-// server answers a frame with a pbft.StateFetch in the name of a seat, or returns nil.
-type server func(epoch *pbft.Config, seat int, fetch *wire.Frame) *wire.Frame
+// server answers a frame with a message.StateFetch in the name of a seat, or returns nil.
+type server func(epoch *message.Config, seat int, fetch *wire.Frame) *wire.Frame
 
 // NewDonor serves an offer and, unless it is nil, the state of a Point.
 func NewDonor(offer Offer, state *host.Remains) (*Donor, error) {
@@ -98,7 +98,7 @@ func (d *Donor) Answer(p control.Packet) control.Message {
 			return nil
 		}
 		// The asker may know this state as the start of the next epoch, with other seats.
-		epoch := &pbft.Config{Cluster: f.Cluster, Group: f.Group, Epoch: f.Epoch, Members: make([]auth.PublicKey, quorum.MaxN)}
+		epoch := &message.Config{Cluster: f.Cluster, Group: f.Group, Epoch: f.Epoch, Members: make([]auth.PublicKey, quorum.MaxN)}
 		if blob := d.serve(epoch, int(p.Nonce%quorum.MaxN), f); blob != nil && len(blob.Raw()) <= control.MaxBlob {
 			return &control.State{Blob: blob.Raw()}
 		}

@@ -1,9 +1,9 @@
 package salvage
 
 import (
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // source is a certified state and the survivors that are asked for it.
@@ -15,7 +15,7 @@ type source struct {
 
 // fetcher copies the state of a source into a store. It is a learner or a *host.Combiner.
 type fetcher interface {
-	Tick(now pbft.Ticks) (done bool, err error)
+	Tick(now message.Ticks) (done bool, err error)
 	Receive(seat int, f *wire.Frame) bool
 	Transfers() host.TransferStats
 	Awaits(holder int) bool // whether that one is to blame for a stall
@@ -59,7 +59,7 @@ func (s source) open(store Store, out host.Outbox, boot uint64) (fetcher, error)
 	if err != nil {
 		return nil, err
 	}
-	l.Fetch(&pbft.Stable{Checkpoint: s.Checkpoint})
+	l.Fetch(&message.Stable{Checkpoint: s.Checkpoint})
 	return learner{l, store}, nil
 }
 
@@ -73,7 +73,7 @@ type learner struct {
 func (learner) Awaits(int) bool { return true }
 
 // Tick implements fetcher.
-func (l learner) Tick(now pbft.Ticks) (done bool, err error) {
+func (l learner) Tick(now message.Ticks) (done bool, err error) {
 	l.Learner.Tick(now)
 	if l.NeedsFlush() {
 		applied, err := l.store.Flush()

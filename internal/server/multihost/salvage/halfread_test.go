@@ -3,7 +3,7 @@ package salvage
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 )
 
 func TestHalfReadRecordIsNotUsed(t *testing.T) {

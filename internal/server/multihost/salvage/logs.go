@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // This file works out what the logs of a group's surviving replicas prove, after the group has lost its quorum.
@@ -55,13 +56,13 @@ import (
 
 // Log is what one replica says about its group. None of it is verified.
 type Log struct {
-	Closings []*pbft.Closing // oldest first
-	Records  [][]byte        // of its host, oldest first
+	Closings []*message.Closing // oldest first
+	Records  [][]byte           // of its host, oldest first
 }
 
 // Point is a checkpoint that a quorum has certified, or with which an epoch begins.
 type Point struct {
-	pbft.Checkpoint
+	message.Checkpoint
 	Epoch     *directory.Epoch
 	Forgeable bool // its signers are not trusted
 }
@@ -211,7 +212,7 @@ func (l *Logs) Ahead(log Log) bool {
 
 // Known returns the highest slot that any log speaks of, with or without proof. From protocol 4 on, only
 // the last epoch counts: what an earlier one has prepared beyond its closing slot was never executed.
-func (l *Logs) Known(version int) (known pbft.Seq) {
+func (l *Logs) Known(version int) (known message.Seq) {
 	epochs := l.epochs
 	if protocol.Has(version, protocol.ClosedEpochs) {
 		epochs = epochs[len(epochs)-1:]
@@ -226,8 +227,8 @@ func (l *Logs) Known(version int) (known pbft.Seq) {
 
 // Reach brings one replica to the newest point that its own log leads to. open starts from the
 // replica's rows as they were, and does what host.OpenAt does. The rows are not verified.
-func (l *Logs) Reach(open func(slot pbft.Seq) (*host.Remains, error)) (Point, error) {
-	reach := ^pbft.Seq(0)
+func (l *Logs) Reach(open func(slot message.Seq) (*host.Remains, error)) (Point, error) {
+	reach := ^message.Seq(0)
 	for _, p := range l.points {
 		if p.Seq > reach {
 			continue

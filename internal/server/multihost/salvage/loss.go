@@ -1,10 +1,10 @@
 package salvage
 
 import (
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // LogsNeeded returns how many members share one with every quorum: 2 of 4, but 3 of 6, where f+1 may all have missed a write.
@@ -17,8 +17,8 @@ func EnoughLogs(members quorum.Size, intact int) bool { return intact >= LogsNee
 type Coverage struct {
 	Members  quorum.Size // of the last epoch that the survivors know
 	Intact   int         // undamaged logs of those members, except convicted ones
-	Known    pbft.Seq    // the highest slot that any log mentions
-	Executed pbft.Seq    // the slot of the recovered state
+	Known    message.Seq // the highest slot that any log mentions
+	Executed message.Seq // the slot of the recovered state
 	Outdated bool        // other members came after that epoch
 }
 

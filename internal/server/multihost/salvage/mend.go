@@ -3,13 +3,13 @@ package salvage
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // EpochAfter returns the epoch of the slots that follow one, or nil if it is older than those that were read.
-func (l *Logs) EpochAfter(slot pbft.Seq) *directory.Epoch {
+func (l *Logs) EpochAfter(slot message.Seq) *directory.Epoch {
 	for _, e := range slices.Backward(l.epochs) {
 		if e.Config.Base.Seq <= slot {
 			return e.Epoch

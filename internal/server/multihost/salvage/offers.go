@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // download fetches one survivor's Offer, a chunk at a time.
@@ -23,13 +23,13 @@ type download struct {
 	most    int    // of raw so far: starting again is no progress
 	problem string // that the survivor has named
 
-	askAt, pause pbft.Ticks
+	askAt, pause message.Ticks
 	done         bool
 	offer        *Offer // once it is done; nil if the survivor has sent junk
 }
 
 // due reports whether to ask now. The pause doubles until a chunk arrives.
-func (d *download) due(now pbft.Ticks) bool {
+func (d *download) due(now message.Ticks) bool {
 	if d.done || now < d.askAt {
 		return false
 	}

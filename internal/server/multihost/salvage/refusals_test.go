@@ -5,16 +5,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Falling back on the empty state would let a slow survivor wipe the group.
@@ -25,10 +25,10 @@ func TestBuilderFailsIfTheOnlyHolderKeepsTheState(t *testing.T) {
 	}
 	b.downloads[1].offer.Holds = uint64(b.logs.Points()[0].Seq)
 	b.job.Send = func(placement.Node, control.Packet) {}
-	b.job.Store = func(pbft.Seq) (Store, error) { return storage.NewMemRows(), nil }
+	b.job.Store = func(message.Seq) (Store, error) { return storage.NewMemRows(), nil }
 	defer b.Close()
 	fetched, err := false, b.readOffers()
-	for now := pbft.Ticks(0); now < 2*patience && !fetched && err == nil; now += second {
+	for now := message.Ticks(0); now < 2*patience && !fetched && err == nil; now += second {
 		fetched, err = b.Tick(now)
 	}
 	if fetched || err == nil || !strings.Contains(err.Error(), "nodes [1] do not hand over the state") {
@@ -37,7 +37,7 @@ func TestBuilderFailsIfTheOnlyHolderKeepsTheState(t *testing.T) {
 }
 
 // storeAt returns a store whose state has no rows, and has executed a slot without ending its epoch.
-func storeAt(t *testing.T, slot pbft.Seq) Store {
+func storeAt(t *testing.T, slot message.Seq) Store {
 	store := storage.NewMemRows()
 	rows, err := engine.Open(engine.Options{Store: store, Run: func(work, done func()) { work(); done() }})
 	if err != nil {
@@ -63,7 +63,7 @@ func TestSlotsOfRetiredKeysCannotOutrunTheirClosing(t *testing.T) {
 }
 
 func TestDonorWithOnlyALogIgnoresARequestForState(t *testing.T) {
-	fetch := wire.Encode(wire.Header{Kind: uint8(pbft.KindStateFetch)}, nil).Raw()
+	fetch := wire.Encode(wire.Header{Kind: uint8(message.KindStateFetch)}, nil).Raw()
 	if _, err := wire.Decode(fetch); err != nil {
 		t.Fatal(err)
 	}

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // Successor is the first state of a group that replaces a lost one. The states that it is taken
@@ -77,7 +77,7 @@ type Output struct {
 }
 
 // Write stores the state durably, and returns its checkpoint.
-func (s *Successor) Write(o Output) (state pbft.Checkpoint, err error) {
+func (s *Successor) Write(o Output) (state message.Checkpoint, err error) {
 	err = o.Remains.Plane().Fill(s.Base, o.Directory.Policy, s.Lossy)
 	for _, source := range o.Sources {
 		err = cmp.Or(err, source.Err()) // a failed read ends a scan silently

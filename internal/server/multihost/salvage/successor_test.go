@@ -3,14 +3,14 @@ package salvage
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // completeState returns that of a group which has lost no write.

@@ -5,18 +5,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // lostGroup is group 1 of four nodes, of which 0 and 1 are destroyed. The keys of its epoch 0 have the nodes' numbers.
@@ -42,13 +42,13 @@ func newLostGroup(acceptLoss bool) *lostGroup {
 		Concessions: directory.Concessions{Destroyed: []int{0, 1}, AcceptLoss: acceptLoss}}}
 	first := s.Group(1).Origin.Epoch(root.Config, 1)
 	return &lostGroup{row: s.Group(1), offers: map[int]Offer{}, job: Job{Directory: s, Group: 1, MaxOffer: control.MaxExport,
-		Store: func(pbft.Seq) (Store, error) { return storage.NewMemRows(), nil },
+		Store: func(message.Seq) (Store, error) { return storage.NewMemRows(), nil },
 		Options: host.Options{Config: first.Config, First: first.Members, Verifier: auth.Ed25519{}, Machine: kv.Machine{},
 			Sessions: host.DefaultSessions(), Founding: f, Protocol: protocol.Newest}}}
 }
 
 // vote appends a message that a member of epoch 0 has signed.
-func (g *lostGroup) vote(w *wire.Writer, kind pbft.Kind, seat int, body []byte) {
+func (g *lostGroup) vote(w *wire.Writer, kind message.Kind, seat int, body []byte) {
 	header := wire.Header{Kind: uint8(kind), Cluster: g.job.Options.Config.Cluster, Group: 1, Author: uint16(seat)}
 	w.Bytes(wire.EncodeSigned(header, body, directorytest.Signer(seat).Sign).Raw())
 }
@@ -65,10 +65,10 @@ func (g *lostGroup) emptySlots(count uint64) (records [][]byte) {
 		record.U8(recPrepared)
 		record.U64(1)
 		record.U64(0)
-		g.vote(&record, pbft.KindPrePrepare, primary, body.B)
+		g.vote(&record, message.KindPrePrepare, primary, body.B)
 		record.U16(2)
 		for _, seat := range [][]int{{1, 2}, {0, 2}, {0, 1}, {0, 1}}[primary] {
-			g.vote(&record, pbft.KindPrepare, seat, body.B)
+			g.vote(&record, message.KindPrepare, seat, body.B)
 		}
 		records = append(records, record.B)
 	}
@@ -76,7 +76,7 @@ func (g *lostGroup) emptySlots(count uint64) (records [][]byte) {
 }
 
 // closeAt returns the closing with which epoch 0 gives node 3 the key 13, and orders that change in the group's row.
-func (g *lostGroup) closeAt(slot uint64) *pbft.Closing {
+func (g *lostGroup) closeAt(slot uint64) *message.Closing {
 	next := g.row.Seats.Members.Replace(3, placement.Node{Key: directorytest.Signer(13).Public()})
 	g.row.Orders.Step.Next = directory.Seats{Members: next, Nodes: g.row.Seats.Nodes}
 	var body, certificate, closing wire.Writer
@@ -87,14 +87,14 @@ func (g *lostGroup) closeAt(slot uint64) *pbft.Closing {
 	body.Raw(members[:])
 	certificate.U16(3)
 	for seat := range 3 {
-		g.vote(&certificate, pbft.KindCheckpoint, seat, body.B)
+		g.vote(&certificate, message.KindCheckpoint, seat, body.B)
 	}
 	closing.Bytes(next.Encode())
 	closing.Bytes(certificate.B)
-	return pbft.DecodeClosing(new(wire.NewReader(closing.B)))
+	return message.DecodeClosing(new(wire.NewReader(closing.B)))
 }
 
-func (g *lostGroup) survives(node, key int, records [][]byte, closings ...*pbft.Closing) {
+func (g *lostGroup) survives(node, key int, records [][]byte, closings ...*message.Closing) {
 	s := directorytest.Signer(key)
 	fence := directory.Signature{Key: s.Public(), Bytes: s.Sign(directory.FenceStatement(1, 2, g.row.Origin))}
 	g.offers[node] = Offer{Export: multihost.Export{Fence: fence, Records: records}, Closings: directory.Closings{List: closings}}
@@ -114,7 +114,7 @@ func (g *lostGroup) attest(t *testing.T) (*directory.Attestation, error) {
 	}
 	b = NewBuilder(g.job)
 	defer b.Close()
-	for now, fetched := pbft.Ticks(0), false; !fetched; now += second {
+	for now, fetched := message.Ticks(0), false; !fetched; now += second {
 		var err error
 		if fetched, err = b.Tick(now); err != nil { // at the latest when its patience ends
 			t.Fatal(err)

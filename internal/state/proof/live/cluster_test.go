@@ -8,19 +8,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(m) }
@@ -48,7 +48,7 @@ func newCluster(t *testing.T, size int, m machine.Machine) *cluster {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
-	params := pbft.Defaults()
+	params := message.Defaults()
 	params.Quiet = 10
 	g := testcluster.Genesis(size)
 	g.Demo, g.Params = true, client.NewGenesisParams(params)
@@ -81,7 +81,7 @@ func (o lyingOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
 
 func (c *cluster) start(id int) {
 	c.Start(id, node.Options{Machine: c.machine,
-		Behave: func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+		Behave: func(_ *message.Config, _ int, _ auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 			return lyingOutbox{next, c, id}, nil
 		}})
 }

@@ -12,20 +12,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/proof"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // forge returns a receipt of an invented state, in which group 1 claims the whole hash space.
@@ -54,7 +54,7 @@ func forge(t *testing.T, g *client.Genesis, keyspace string, quorum []ed25519.Pr
 	})
 	stable.U16(uint16(len(quorum)))
 	for seat, key := range quorum {
-		header := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: cluster, Group: 1, Author: uint16(seat)}
+		header := wire.Header{Kind: uint8(message.KindCheckpoint), Cluster: cluster, Group: 1, Author: uint16(seat)}
 		stable.Bytes(wire.EncodeSigned(header, body.B, auth.NewSigner(key).Sign).Raw())
 	}
 	q = control.Query{Keyspace: q.Keyspace, Op: kv.Range{Interval: kv.Interval{Key: []byte("owner")}, Part: true}.Encode(), Receipt: true}

@@ -9,9 +9,9 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // tableEvidence is the proof in the receipt of a table.
@@ -23,7 +23,7 @@ type tableEvidence struct {
 func (e *tableEvidence) Code(c *codec.Coder) {
 	e.descriptor.Code(c)
 	e.keys.Code(c)
-	codec.List(c, &e.keyspaces, 1<<16, func(name *[]byte, c *codec.Coder) { c.Bytes(name, pbft.MaxKeyspace) })
+	codec.List(c, &e.keyspaces, 1<<16, func(name *[]byte, c *codec.Coder) { c.Bytes(name, message.MaxKeyspace) })
 }
 
 func evidenceOf(t *testing.T, receipt []byte) (e tableEvidence) {

@@ -4,15 +4,16 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 func identity(id int) directory.Identity {
@@ -107,7 +108,7 @@ func (g *replicas) control(name string, by auth.Signer, op control.Op) {
 		g.Post(control.EncodeOp(g.Config.Group, op))
 		p := g.Reply()
 		var result control.Result
-		if list, err := pbft.DecodeResults(p.Result, 1); err != nil || codec.Decode(list[0], &result) != nil {
+		if list, err := message.DecodeResults(p.Result, 1); err != nil || codec.Decode(list[0], &result) != nil {
 			g.Note("%s: %v %x", name, p.Status, p.Digest[:8])
 			return
 		}

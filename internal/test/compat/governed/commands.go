@@ -4,16 +4,16 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 var second, third = w.Signer(120), w.Signer(121)
@@ -123,7 +123,7 @@ func recovery(t *w.Transcript) {
 	c.relay()
 	c.run("move", &directory.MoveKeyspace{Keyspace: []byte("default"), Target: 1})
 	refound := func(edit func(*directory.Refound)) *directory.Refound {
-		x := &directory.Refound{Group: 1, Successor: 2, Nodes: []int{0, 1, 6, 7}, Base: pbft.Checkpoint{Seq: 16, Root: wire.Digest{7}}, Destroyed: []int{5, 6, 7}, Lossy: true}
+		x := &directory.Refound{Group: 1, Successor: 2, Nodes: []int{0, 1, 6, 7}, Base: message.Checkpoint{Seq: 16, Root: wire.Digest{7}}, Destroyed: []int{5, 6, 7}, Lossy: true}
 		edit(x)
 		return x
 	}

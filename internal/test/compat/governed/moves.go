@@ -8,9 +8,9 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/storage"
 )
 
 func (c *cluster) startMove(target uint64) {

@@ -1,7 +1,7 @@
 package governed
 
 import (
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/host"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
 )
 

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 var addedIn3 = []w.Workload{
@@ -59,7 +59,7 @@ func (g *replicas) in(keyspace, name string, ops ...kv.Op) (last kv.Result) {
 		g.Post(op.Encode())
 		p, text := g.Reply(), "left out or rejected"
 		last = kv.Result{}
-		if list, err := pbft.DecodeResults(p.Result, 1); err == nil {
+		if list, err := message.DecodeResults(p.Result, 1); err == nil {
 			if last, err = kv.DecodeResult(list[0]); err == nil {
 				text = fmt.Sprintf("code %d revision %d%s", last.Code, last.Revision, summary(last.Reply))
 			}

@@ -6,16 +6,16 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/merkle"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // root returns the header and the keyspace of the first root of a table.
@@ -143,7 +143,7 @@ func (c *cluster) restoreStep(name string, by auth.Signer, op control.Op) {
 		c.Post(control.EncodeOp(0, op))
 		p := c.Reply()
 		var result control.RestoreResult
-		if list, err := pbft.DecodeResults(p.Result, 1); err != nil || codec.Decode(list[0], &result) != nil {
+		if list, err := message.DecodeResults(p.Result, 1); err != nil || codec.Decode(list[0], &result) != nil {
 			c.T.Fatalf("%s: the reply is %v", name, p.Status)
 		}
 		c.Note("%s: %x stage %d, %d pages, %q", name, p.Digest[:8], result.Stage, result.Pages, result.Refusal)

@@ -5,14 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/quorum"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // startWith is start with further options.
@@ -97,13 +97,13 @@ func lazyBoundaries(t *w.Transcript) {
 // earlyReplies keeps the tentative replies of a replica from its client.
 type earlyReplies struct {
 	host.Outbox
-	config *pbft.Config
+	config *message.Config
 	seen   *[]string // of the whole group, since the last request
 }
 
 func (o earlyReplies) ToClient(key auth.PublicKey, f *wire.Frame) {
-	if m, err := pbft.Decode(o.config, f); err == nil {
-		if p, ok := m.Reply(); ok && p.Status == pbft.Tentative {
+	if m, err := message.Decode(o.config, f); err == nil {
+		if p, ok := m.Reply(); ok && p.Status == message.Tentative {
 			*o.seen = append(*o.seen, fmt.Sprintf("%x", p.Digest[:8]))
 			return
 		}

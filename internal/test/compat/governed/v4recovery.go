@@ -4,15 +4,15 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // survivor keeps the log of a replica's first epoch, as if the replica stopped at its end.
@@ -43,7 +43,7 @@ func (s *survivor) donor(g *directory.Group) (*salvage.Donor, error) {
 	offer := salvage.Offer{Export: multihost.Export{Fence: fence, Records: s.log.Records}}
 	var state *host.Remains
 	logs := salvage.Read(&directory.Epoch{Config: o.Config, Members: o.First}, g, []salvage.Log{offer.Log()}, o.Verifier)
-	_, err := logs.Reach(func(slot pbft.Seq) (_ *host.Remains, err error) {
+	_, err := logs.Reach(func(slot message.Seq) (_ *host.Remains, err error) {
 		state, err = host.OpenAt(s.offline(), host.Recovery{Records: s.log.Replay, Next: 1, Boot: 1}, slot)
 		return state, err
 	})
@@ -92,13 +92,13 @@ func (c *doomed) rebuild(survivors, destroyed []int) {
 	var b *salvage.Builder
 	var answers []func()
 	b = salvage.NewBuilder(salvage.Job{Directory: d, Group: 1, Options: c.survivors[4].offline(), MaxOffer: control.MaxExport,
-		Store: func(pbft.Seq) (salvage.Store, error) { return storage.NewMemRows(), nil },
+		Store: func(message.Seq) (salvage.Store, error) { return storage.NewMemRows(), nil },
 		Send: func(to placement.Node, p control.Packet) {
 			id := slices.IndexFunc(d.Nodes, func(n *directory.Node) bool { return n.Key == to.Key })
 			p.Body = donors[id].Answer(p)
 			answers = append(answers, func() { b.Receive(id, p) })
 		}})
-	for now, fetched := pbft.Ticks(1), false; !fetched; now++ {
+	for now, fetched := message.Ticks(1), false; !fetched; now++ {
 		var err error
 		fetched, err = b.Tick(now)
 		c.must(err)

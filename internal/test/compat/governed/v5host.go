@@ -3,13 +3,14 @@ package governed
 import (
 	"encoding/binary"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // linkReports changes no replicated state. It pins the messages, and that tools may send them.
@@ -25,16 +26,16 @@ func fairOrdering(t *w.Transcript) {
 	var outboxes []host.Outbox
 	c := startWith(t, 4, 1, func(o *host.Options) { outboxes = append(outboxes, o.Outbox) })
 	var mayRefuse bool
-	c.Host().Plane().SetShares(func(_ *pbft.Request, force bool) bool {
+	c.Host().Plane().SetShares(func(_ *message.Request, force bool) bool {
 		mayRefuse = !force
 		return true
 	})
 	c.Do("from the client", w.Put("a", "1"))
 
-	q, before := pbft.Request{Keyspace: []byte("default"), Number: 1}, c.Host().Report().Executed
+	q, before := message.Request{Keyspace: []byte("default"), Number: 1}, c.Host().Report().Executed
 	binary.BigEndian.PutUint64(q.Session[:], uint64(t.Wall))
 	mayRefuse = false
-	outboxes[1].ToReplica(0, pbft.NewRequest(c.Config, w.Caller, q, [][]byte{w.Put("b", "relayed").Encode()}).Frame())
+	outboxes[1].ToReplica(0, message.NewRequest(c.Config, w.Caller, q, [][]byte{w.Put("b", "relayed").Encode()}).Frame())
 	c.Until("slot for the relayed request", func() bool { return c.Host().Report().Executed > before })
 	c.Note("the client's share could have held the relayed request back: %t", mayRefuse)
 	c.in("default", "both have run", all)

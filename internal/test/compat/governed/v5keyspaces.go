@@ -3,11 +3,11 @@ package governed
 import (
 	"fmt"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // shortOutages has two leases end during an outage. One is renewed in the grace period, and the other expires after it.

@@ -4,18 +4,18 @@ import (
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // accuse has f+1 members of group 0 state a proof against a seat. Members verify a proof before
 // they state it, and execution does not, so its two messages need no meaning.
-func (c *cluster) accuse(name string, g *replicas, seat int, charge pbft.Charge) {
-	header := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: c.Config.Cluster, Group: g.Config.Group, Epoch: g.Config.Epoch, Author: uint16(seat)}
-	e := &pbft.Evidence{Charge: charge, Culprit: seat}
+func (c *cluster) accuse(name string, g *replicas, seat int, charge message.Charge) {
+	header := wire.Header{Kind: uint8(message.KindCheckpoint), Cluster: c.Config.Cluster, Group: g.Config.Group, Epoch: g.Config.Epoch, Author: uint16(seat)}
+	e := &message.Evidence{Charge: charge, Culprit: seat}
 	for _, body := range []string{"one", "another"} {
 		e.Frames = append(e.Frames, wire.EncodeSigned(header, []byte(body), w.Stranger.Sign))
 	}
@@ -40,10 +40,10 @@ func convictions(t *w.Transcript) {
 	g := c.groups[1]
 	c.run("add", &directory.AddNodes{Nodes: []directory.Identity{identity(11), identity(12)}})
 	c.askForKey("before the proof", 7, 30)
-	c.accuse("equivocation", g, 3, pbft.ChargeEquivocation)
-	c.accuse("the same node again", g, 3, pbft.ChargeInvalid)
+	c.accuse("equivocation", g, 3, message.ChargeEquivocation)
+	c.accuse("the same node again", g, 3, message.ChargeInvalid)
 	c.askForKey("after the proof", 7, 30)
-	c.accuse("a lie that takes one seat", g, 2, pbft.ChargeDiverged)
+	c.accuse("a lie that takes one seat", g, 2, message.ChargeDiverged)
 	for _, by := range []byte{100, 101} { // a client and an operator
 		c.as(w.Signer(by), func() { c.Send("read the proof", control.EncodeOp(0, &control.GetLieProof{Conviction: 1})) })
 	}
@@ -65,7 +65,7 @@ func convictions(t *w.Transcript) {
 	key := w.Node(31).Key
 	c.run("pardon", &directory.Pardon{ID: 5, Key: key, Cause: "innocent"}, &directory.Pardon{ID: 6, Key: w.Node(6).Key, Cause: "the same key"},
 		&directory.Pardon{ID: 6, Key: key}, &directory.Pardon{ID: 6, Key: key, Cause: "bad memory"})
-	c.accuse("in group 0", c.replicas, 3, pbft.ChargeBatch)
+	c.accuse("in group 0", c.replicas, 3, message.ChargeBatch)
 	c.run("replace it", &directory.ReplaceNode{ID: 3, With: identity(23)})
 	c.noteConvictions()
 	c.noteMessages(&control.Accuse{Proof: []byte("proof"), Sponsored: true})
@@ -77,10 +77,10 @@ func lesserLies(t *w.Transcript) {
 	c.run("add", &directory.AddNodes{Nodes: []directory.Identity{identity(11), identity(12)}})
 	c.plan("node 3 is to join", &directory.SetMembers{Group: 1, Nodes: []int{4, 5, 6, 3}})
 	c.Note("group 1 wants %v", c.directory().Group(1).Want)
-	c.accuse("a false new-view", c.replicas, 3, pbft.ChargeNewView)
+	c.accuse("a false new-view", c.replicas, 3, message.ChargeNewView)
 	c.Note("group 1 wants %v", c.directory().Group(1).Want)
 
-	c.accuse("an invalid message", c.groups[1], 1, pbft.ChargeInvalid)
+	c.accuse("an invalid message", c.groups[1], 1, message.ChargeInvalid)
 	c.witness("start the removal", control.TopicRemoval, 0, c.directory().Removals.Started+1, binary.BigEndian.AppendUint64(nil, 2))
 	c.set("evict-after", "100s")
 	c.opinion("the liar is down", 5, directory.Down)

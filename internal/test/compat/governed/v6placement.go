@@ -3,14 +3,14 @@ package governed
 import (
 	"fmt"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // zoneOutages has two groups with the zones a a b b c c, and a spare node in zone a.
@@ -47,7 +47,7 @@ func durableRecovery(t *w.Transcript) {
 	c.run("recover", &directory.Recover{Groups: []directory.Replacement{{Group: 1, Survivors: []int{6}, Members: []int{0, 1, 2, 3, 4, 5}}},
 		Concessions: directory.Concessions{Destroyed: []int{7, 8, 9, 10, 11}, AcceptLoss: true}})
 	d := c.directory()
-	a := directory.Attestation{Group: 1, Basis: d.Recovery(1).BasisWith(d.Group(1), d.Policy, d.Forfeits), Base: pbft.Checkpoint{Seq: 16, Root: wire.Digest{7}}, Lossy: true}
+	a := directory.Attestation{Group: 1, Basis: d.Recovery(1).BasisWith(d.Group(1), d.Policy, d.Forfeits), Base: message.Checkpoint{Seq: 16, Root: wire.Digest{7}}, Lossy: true}
 	for _, key := range c.keys {
 		c.control("attest", key, &control.Attest{Attestation: a})
 		c.Note("the successor is founded: %t", c.directory().Recovery(1) == nil)
@@ -75,7 +75,7 @@ func inheritedPlacement(t *w.Transcript) {
 		c.run("describe the hosts", &directory.SetCapacity{Node: 1, Units: 3}, &directory.SetNodeState{Nodes: []int{2}, State: directory.Draining})
 		c.set(directory.ShardBytesName, "1GiB")
 		c.set(directory.RemoveLiarsName, "off")
-		c.accuse("equivocation", c.replicas, 0, pbft.ChargeEquivocation)
+		c.accuse("equivocation", c.replicas, 0, message.ChargeEquivocation)
 
 		c = refound(t, &s, configure)
 		c.control("version of the new cluster", w.Caller, &control.Version{})

@@ -6,15 +6,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/events"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/service"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // poster is a value of the board, which is a service with each kind of collection.
@@ -77,7 +77,7 @@ func (g *replicas) call(name string, ops ...[]byte) {
 	for _, op := range ops {
 		g.Post(op)
 		p := g.Reply()
-		if results, err := pbft.DecodeResults(p.Result, 1); err != nil {
+		if results, err := message.DecodeResults(p.Result, 1); err != nil {
 			g.Note("%s: %v %x", name, p.Status, p.Digest[:8])
 		} else if a, ok := events.DecodeAnswer(results[0]); ok {
 			g.Note("%s: %v %x status %d, %d events through %d", name, p.Status, p.Digest[:8], a.Status, len(a.Events), a.Through)

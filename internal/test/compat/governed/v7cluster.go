@@ -4,9 +4,9 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 // rollbacks has a quorum state two rollbacks at the same agreed time.
@@ -42,7 +42,7 @@ func (c *cluster) replaceGroup(id uint64, lossy bool) uint64 {
 	g := c.directory().Group(id)
 	member := w.Signer(byte(g.Seats.Nodes[0]))
 	fence := directory.Signature{Key: member.Public(), Bytes: member.Sign(directory.FenceStatement(id, g.Successor, g.Origin))}
-	c.run("refound", &directory.Refound{Group: id, Successor: g.Successor, Nodes: []int{0}, Base: pbft.Checkpoint{Seq: 1}, Ranges: g.Ranges,
+	c.run("refound", &directory.Refound{Group: id, Successor: g.Successor, Nodes: []int{0}, Base: message.Checkpoint{Seq: 1}, Ranges: g.Ranges,
 		Fences: []directory.Signature{fence}, Lossy: lossy})
 	c.Note("group %d lacks writes of group %d", g.Successor, c.directory().Group(g.Successor).LostFrom)
 	return g.Successor

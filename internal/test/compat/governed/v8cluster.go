@@ -4,16 +4,16 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // hostDomains has two groups on eight hosts, and adds six nodes on one more host, and one beside node 6.
@@ -48,9 +48,9 @@ func sharedSignatures(t *w.Transcript) {
 	c.Do("signed alone", w.Put("a", "1"))
 	var frames []*wire.Frame
 	for number := range uint64(3) {
-		q := pbft.Request{Keyspace: []byte("default"), Number: number + 1}
+		q := message.Request{Keyspace: []byte("default"), Number: number + 1}
 		binary.BigEndian.PutUint64(q.Session[:], uint64(t.Wall))
-		frames = append(frames, pbft.NewRequest(c.Config, w.Caller, q, [][]byte{w.Put(fmt.Sprint("shared", number), "1").Encode()}).Frame())
+		frames = append(frames, message.NewRequest(c.Config, w.Caller, q, [][]byte{w.Put(fmt.Sprint("shared", number), "1").Encode()}).Frame())
 	}
 	wire.SignTogether(frames, w.Caller.Sign)
 	for _, f := range frames {

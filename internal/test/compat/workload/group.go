@@ -6,13 +6,14 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Signer returns a fixed key. Those of nodes have the node's ID as their seed.
@@ -28,7 +29,7 @@ type Client struct {
 	Signer   auth.Signer
 	Keyspace string
 
-	session pbft.SessionID
+	session message.SessionID
 	number  uint64
 }
 
@@ -36,14 +37,14 @@ type Client struct {
 type Group struct {
 	*Transcript
 	Client
-	Config  *pbft.Config
+	Config  *message.Config
 	Members *placement.Configuration
 	Label   string // precedes its lines in the transcript
 
 	replicas []*replica
-	ticks    pbft.Ticks
-	reply    *pbft.Reply // to the request in flight
-	stable   pbft.Event  // replica 0's newest stable checkpoint
+	ticks    message.Ticks
+	reply    *message.Reply // to the request in flight
+	stable   pbft.Event     // replica 0's newest stable checkpoint
 }
 
 // replica is a host with its log and its network interface.
@@ -73,14 +74,14 @@ func (r *replica) ToReplica(id int, f *wire.Frame) {
 }
 
 func (r *replica) ToClient(_ auth.PublicKey, f *wire.Frame) {
-	if pbft.Kind(f.Kind) != pbft.KindReply {
+	if message.Kind(f.Kind) != message.KindReply {
 		return
 	}
-	m, err := pbft.Decode(r.g.Config.At(f.Epoch), f)
+	m, err := message.Decode(r.g.Config.At(f.Epoch), f)
 	if err != nil {
 		r.g.T.Fatal(err)
 	}
-	if p, ok := m.Reply(); ok && (p.Full || p.Status != pbft.Done) {
+	if p, ok := m.Reply(); ok && (p.Full || p.Status != message.Done) {
 		r.g.reply = p
 	}
 }
@@ -101,7 +102,7 @@ func (t *Transcript) StartGroup(id uint64, first, size, running int, configure f
 	for seat := range size {
 		g.Members.Nodes = append(g.Members.Nodes, Node(first+seat))
 	}
-	g.Config = &pbft.Config{Cluster: wire.Digest{1}, Group: id, Members: g.Members.Keys(), Params: pbft.Params{
+	g.Config = &message.Config{Cluster: wire.Digest{1}, Group: id, Members: g.Members.Keys(), Params: message.Params{
 		Window: 8, Interval: 16, Log: 32, IntervalSize: 2 << 20, BatchSize: 1 << 20, BatchCount: 64,
 		ViewTimeout: 50, ViewMax: 3000, Quiet: 5, StatusMin: 5, StatusMax: 500, TimeBound: 1000,
 		PendingCount: 4096, PendingSize: 64 << 20, ClientCount: 64, ClientSize: 8 << 20,
@@ -127,7 +128,7 @@ func (g *Group) open(r *replica, key auth.Signer, configure func(*host.Options))
 				g.stable = e
 			}
 		},
-		Epoch: func(cfg *pbft.Config, members *placement.Configuration) {
+		Epoch: func(cfg *message.Config, members *placement.Configuration) {
 			if cfg.Epoch > g.Config.Epoch {
 				g.Config, g.Members = cfg, members
 			}
@@ -157,7 +158,7 @@ func (g *Group) tick() {
 			for r.End(); r.NeedsSync(); r.End() {
 				r.Synced(r.position)
 			}
-			if r.Halted() != pbft.ReasonNone || r.Err() != nil {
+			if r.Halted() != message.ReasonNone || r.Err() != nil {
 				g.T.Fatalf("replica %d halted: %v, %v", r.id, r.Halted(), r.Err())
 			}
 		}
@@ -214,8 +215,8 @@ func (g *Group) Use(key auth.Signer, keyspace string) {
 }
 
 func (g *Group) post(number, acked uint64, ops [][]byte) {
-	q := pbft.Request{Keyspace: []byte(g.Keyspace), Session: g.session, Number: number, Acked: acked}
-	frame := pbft.NewRequest(g.Config, g.Signer, q, ops).Frame()
+	q := message.Request{Keyspace: []byte(g.Keyspace), Session: g.session, Number: number, Acked: acked}
+	frame := message.NewRequest(g.Config, g.Signer, q, ops).Frame()
 	for _, r := range g.replicas {
 		r.inbox = append(r.inbox, delivery{host.Source{Replica: pbft.FromClient, Client: g.Signer.Public()}, frame})
 	}
@@ -229,13 +230,13 @@ func (g *Group) Post(ops ...[]byte) {
 }
 
 // Reply waits for the reply to the last request.
-func (g *Group) Reply() *pbft.Reply {
+func (g *Group) Reply() *message.Reply {
 	g.Until("reply", func() bool { return g.reply != nil })
 	return g.reply
 }
 
 // exchange sends a request in the current session and returns the reply.
-func (g *Group) exchange(number, acked uint64, ops ...[]byte) *pbft.Reply {
+func (g *Group) exchange(number, acked uint64, ops ...[]byte) *message.Reply {
 	g.post(number, acked, ops)
 	return g.Reply()
 }
@@ -247,8 +248,8 @@ func (g *Group) request(name string, number, acked uint64, ops ...[]byte) {
 }
 
 // describe makes the transcript readable; the reply's digest is what pins the result.
-func (g *Group) describe(p *pbft.Reply, count int) string {
-	results, err := pbft.DecodeResults(p.Result, count)
+func (g *Group) describe(p *message.Reply, count int) string {
+	results, err := message.DecodeResults(p.Result, count)
 	if err != nil || count == 0 {
 		return ""
 	}

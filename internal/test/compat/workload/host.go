@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/pbft"
 )
 
 // boundaries crosses each kind of checkpoint boundary. Changes enter the

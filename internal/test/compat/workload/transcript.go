@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/host"
 )
 
 // Version says how to run a group under one protocol version.

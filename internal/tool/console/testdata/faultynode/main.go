@@ -8,21 +8,21 @@ import (
 	"log"
 	"os"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/wire"
 )
 
 type outbox struct {
 	host.Outbox
-	cfg  *pbft.Config
+	cfg  *message.Config
 	seat int
 }
 
 func (o outbox) ToClient(key auth.PublicKey, f *wire.Frame) {
-	if m, err := pbft.Decode(o.cfg, f); err == nil {
+	if m, err := message.Decode(o.cfg, f); err == nil {
 		if report, ok := m.Report(); ok {
 			report.State = os.Args[2]
 			f = report.Frame(o.cfg, o.seat)
@@ -33,7 +33,7 @@ func (o outbox) ToClient(key auth.PublicKey, f *wire.Frame) {
 
 func main() {
 	log.Fatal(node.Run(context.Background(), node.Options{Dir: os.Args[1],
-		Behave: func(cfg *pbft.Config, seat int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+		Behave: func(cfg *message.Config, seat int, _ auth.Signer, next host.Outbox, _ func(message.Ticks, func())) (host.Outbox, error) {
 			return outbox{next, cfg, seat}, nil
 		}}))
 }

@@ -1,0 +1,72 @@
+package host
+
+import (
+	"fmt"
+
+	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/keyscan"
+)
+
+// onDisk is what a replica's disk holds, before its rows are opened.
+type onDisk struct {
+	state    *localState
+	epochs   epochChain
+	logs     []*pbft.Restore // what the core recorded in each of the epochs
+	compared bool            // the log names a state of this key's own that was durable
+	flushed  uint64          // the slot of that state
+}
+
+// load reads the log and the group's record. It hands the core's records to their epoch
+// through restore. With ErrRowsLost the rest of what it returns is good.
+func load(o Options, rec Recovery, restore func(*pbft.Restore, []byte) error) (*onDisk, error) {
+	if o.First == nil {
+		o.First = &placement.Configuration{Epoch: o.Config.Epoch}
+		for _, key := range o.Config.Members {
+			o.First.Nodes = append(o.First.Nodes, placement.Node{Key: key})
+		}
+	}
+	d := &onDisk{state: newLocalState(&o), logs: []*pbft.Restore{{Config: o.Config}}}
+	d.epochs.add(&epoch{cfg: o.Config, conf: o.First}, 0)
+	var flushed uint64 // the slot up to which the rows are durable
+	err := rec.Records(func(record []byte) error {
+		if p, ok := flushMark(record); ok {
+			flushed = p
+			return nil
+		}
+		if e, ok, err := readEpoch(o.Config, record); ok || err != nil {
+			if err == nil {
+				d.epochs.add(e, 0)
+				d.logs = append(d.logs, &pbft.Restore{Config: e.cfg})
+			}
+			return err
+		}
+		return restore(d.logs[len(d.logs)-1], record)
+	})
+	if err != nil {
+		return nil, err
+	}
+	d.state.damaged = engine.Damaged(o.Store)
+	if err := d.state.loadRecord(); err != nil {
+		return nil, err
+	}
+	d.compared = flushed > 0
+	d.flushed = flushed
+	if d.state.damaged {
+		return d, fmt.Errorf("%w (it is damaged, and its repair is unfinished)", ErrRowsLost)
+	}
+	if o.Store.Applied() < flushed {
+		return d, fmt.Errorf("%w (rows at slot %d, log says %d)", ErrRowsLost, o.Store.Applied(), flushed)
+	}
+	return d, nil
+}
+
+// executor returns the Executor of the state, in the first epoch.
+func (d *onDisk) executor(o *Options) *exec.Executor {
+	options := exec.Options{Machine: o.Machine, Verifier: o.Verifier, Sessions: exec.SessionLimits(o.Sessions),
+		Founded: o.Protocol, Founding: o.Founding, Allowed: o.Allowed, Membership: o.Rules, Audit: o.Audit}
+	options.Hinter, _ = o.Changes.(keyscan.Hinter)
+	return exec.New(options, &d.state.State, d.epochs.known[0].forExecution())
+}
