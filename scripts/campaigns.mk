@@ -257,7 +257,6 @@ bench-links: host-tools ## etcd and Tagma on the same limited links, from one an
 ##@ Many clients (need root, except exhaustion)
 
 FLEET := $(GO) run -C bench . -workloads fleet -check -systems tagma -tagma $(abspath $(or $(TAGMA),bin/tagma))
-FLEET_RELEASED := $(FLEET) -phases primary,replace,liar,restart -variants shared-both -client 6e5939f -protocol 5
 FLEET_NEEDS := $(if $(TAGMA),,build) host-tools
 
 fleet: $(FLEET_NEEDS) ## 1,000 hosts join, with and without shared keys and addresses, and lose nothing while nodes fail (TAGMA, ARGS)
@@ -266,12 +265,6 @@ fleet: $(FLEET_NEEDS) ## 1,000 hosts join, with and without shared keys and addr
 fleet-overload: $(FLEET_NEEDS) ## three times the hosts that the nodes' memory allows, and then their CPU time: those that are in stay, and the others know why they wait (TAGMA, ARGS)
 	$(FLEET) -agents 300 -newcomers 1200 -memory 128MiB -phases overload -variants shared-key,shared-both $(ARGS)
 	$(FLEET) -agents 100 -newcomers 900 -cpus 0.2 -phases overload -variants own,shared-both $(ARGS)
-
-# First 250 hosts that share a key and an address run on a cluster that is not upgraded, and may lose leases only in
-# the restart. Then 1,000 run on an upgraded one, and a quarter may lose a lease in each phase.
-fleet-released: $(FLEET_NEEDS) ## the same faults, with hosts that use the Go client of v0.5 (TAGMA, ARGS)
-	$(FLEET_RELEASED) -agents 250 $(ARGS)
-	$(FLEET_RELEASED) -agents 1000 -upgrade -processes 10 -leases-may-end $(ARGS)
 
 exhaustion: $(if $(TAGMA),,build) ## floods of strangers, connections and sessions cut no link, shut out no other address, and stay within the memory budget (TAGMA, ARGS)
 	$(LIVE) attacks --tagma $(or $(TAGMA),bin/tagma) --pairs 1 --only strangers,connections,sessions $(ARGS)

@@ -18,7 +18,7 @@ import (
 // Fixture names a directory that a released binary wrote.
 type Fixture string
 
-// Fixtures of Release1. The first four are clusters with the directories node-0 to node-3, client and
+// Fixtures of v0.1. The first four are clusters with the directories node-0 to node-3, client and
 // operator. All have the same contents.
 const (
 	Clean    Fixture = "clean"    // stopped with SIGTERM
@@ -29,7 +29,7 @@ const (
 	Snapshot Fixture = "snapshot" // the file default.db, of the keyspace "default"
 )
 
-// Fixtures of Release2. The first two are clusters of eight nodes in groups of four, with
+// Fixtures of v0.2. The first two are clusters of eight nodes in groups of four, with
 // two operators at threshold 2, stopped while the keyspace "shop" was being copied to
 // another group. Each also holds the files cursor, receipt.json and proposal.
 const (
@@ -38,7 +38,7 @@ const (
 	GroupsBackup Fixture = "groups-backup" // the directories backup, operator and operator-1
 )
 
-// Fixtures of Release3. Both are clusters of two nodes with groups of one, stopped while the table
+// Fixtures of v0.3. Both are clusters of two nodes with groups of one, stopped while the table
 // "bank" was splitting. An acknowledged and a failed transaction still hold locks, and the restore of
 // the keyspace "copy" has loaded one page. The directory series has three incremental backups.
 const (
@@ -46,14 +46,14 @@ const (
 	UnfinishedKilled Fixture = "unfinished-killed" // stopped with kill -9
 )
 
-// Fixtures of protocol version 4 from shortly before Release4. They are like those of Release3, but their restore is
+// Fixtures of protocol version 4 from shortly before v0.4. They are like those of v0.3, but their restore is
 // staged and no failed transaction holds a lock. They add the keyspaces "queue" and "vault", a shared quota and a login TTL.
 const (
 	Protocol4Clean  Fixture = "protocol4-clean"  // stopped with SIGTERM; it also holds other backups and receipt.json
 	Protocol4Killed Fixture = "protocol4-killed" // stopped with kill -9
 )
 
-// Fixtures of Release4.
+// Fixtures of v0.4.
 const (
 	// Interrupted holds copies of one cluster of two nodes with groups of one, each as kill -9 would have left it.
 	// Seven are named after a phase of the restore of the table "bank" from the directory backup.
@@ -64,7 +64,7 @@ const (
 	SingleNode Fixture = "single-node"
 )
 
-// Fixtures of protocol version 5 from shortly before Release5. They are like SingleNode, but the WAL's parity covers a page and
+// Fixtures of protocol version 5 from shortly before v0.5. They are like SingleNode, but the WAL's parity covers a page and
 // the series' cache has digests. They add the keyspace "vault" with single-use logins, whose salts are in the files salt
 // and ended-salt, a delegated request, and a client key's allowance with an abandoned part in the keyspace "right".
 const (
@@ -72,11 +72,11 @@ const (
 	Protocol5Killed Fixture = "protocol5-killed" // stopped with kill -9
 )
 
-// Accused is a demo cluster of Release5 with four nodes, stopped with kill -9 after node 2 had equivocated.
+// Accused is a demo cluster of v0.5 with four nodes, stopped with kill -9 after node 2 had equivocated.
 // It also holds the directories export (of the evidence) and backup, and the files default.db, receipt.json and proposal.
 const Accused Fixture = "accused"
 
-// Repairing is a stopped cluster of Release5 with four nodes. Node 0 had lost its rows, and was killed
+// Repairing is a stopped cluster of v0.5 with four nodes. Node 0 had lost its rows, and was killed
 // after it had salvaged its store, while it waited for its peers.
 const Repairing Fixture = "repairing"
 
@@ -95,7 +95,7 @@ const (
 // directories series (two backups) and cache (of the host that took them).
 const Protocol7 Fixture = "protocol7"
 
-// DynamoDB is a cluster of Release7 with two nodes and groups of one, stopped with kill -9. It has three DynamoDB tables:
+// DynamoDB is a cluster of v0.7 with two nodes and groups of one, stopped with kill -9. It has three DynamoDB tables:
 // "orders" as in Protocol7, "sessions" with two indexes, a TTL and items that are due, and "accounts" with the token of
 // the transaction in the file payment.json. The second backup in the directory series has the same tables.
 const DynamoDB Fixture = "dynamodb"
@@ -107,7 +107,7 @@ const DynamoDB Fixture = "dynamodb"
 // It also holds the directory backup.
 const Protocol8 Fixture = "protocol8"
 
-// Fixtures of Release8. All were stopped with kill -9 right after a write, and have the contents of Killed.
+// Fixtures of v0.8. All were stopped with kill -9 right after a write, and have the contents of Killed.
 const (
 	// Release8Groups is like GroupsKilled. It also has the DynamoDB table "orders" with a stream, and the files for it, as in Protocol8.
 	Release8Groups Fixture = "release8-groups"
@@ -119,7 +119,7 @@ const (
 	Release8Upgrading Fixture = "release8-upgrading"
 )
 
-// OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
+// OpenTransaction is a cluster of protocol version 3 from shortly before v0.3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.
 const OpenTransaction Fixture = "open-transaction"

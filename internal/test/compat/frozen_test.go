@@ -11,7 +11,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TestProtocol4Fixtures opens what a build from shortly before Release4 wrote.
+// TestProtocol4Fixtures opens what a build from shortly before v0.4 wrote.
 func TestProtocol4Fixtures(t *testing.T) {
 	t.Parallel()
 	for _, f := range []Fixture{Protocol4Clean, Protocol4Killed} {

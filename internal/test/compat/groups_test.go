@@ -20,7 +20,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TestGroupFixtures opens what scripts/fixtures.sh wrote with Release2.
+// TestGroupFixtures opens what scripts/fixtures.sh wrote with v0.2.
 func TestGroupFixtures(t *testing.T) {
 	t.Parallel()
 	for _, f := range []Fixture{GroupsClean, GroupsKilled} {

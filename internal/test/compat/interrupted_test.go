@@ -11,7 +11,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TestInterruptedFixture opens what testdata/interrupt wrote with Release4. The copies share their ports.
+// TestInterruptedFixture opens what v0.4 wrote. The copies share their ports.
 func TestInterruptedFixture(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()

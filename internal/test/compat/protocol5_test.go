@@ -10,7 +10,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TestProtocol5Fixtures opens what a build from shortly before Release5 wrote.
+// TestProtocol5Fixtures opens what a build from shortly before v0.5 wrote.
 func TestProtocol5Fixtures(t *testing.T) {
 	t.Parallel()
 	for _, f := range []Fixture{Protocol5Clean, Protocol5Killed} {

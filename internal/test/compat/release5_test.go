@@ -10,7 +10,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TestAccusedFixture opens what scripts/fixtures.sh wrote with Release5.
+// TestAccusedFixture opens what scripts/fixtures.sh wrote with v0.5.
 func TestAccusedFixture(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
@@ -36,12 +36,12 @@ func TestAccusedFixture(t *testing.T) {
 	})
 }
 
-// TestRepairingFixture requires that this build finishes a repair that Release5 has begun.
+// TestRepairingFixture requires that this build finishes a repair that v0.5 has begun.
 func TestRepairingFixture(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
 	c := startUnfinished(t, Repairing)
-	c.awaitHealth(Release5.Protocol())
+	c.awaitHealth(5)
 	c.requireNoEvidence()
 	c.Stop(3) // every quorum now has node 0
 	if all := allPairs(t, c.Dir, "default"); len(all) != 300 || all[299] != "orders/399=order 399" {

@@ -16,7 +16,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TestDynamoDBFixture opens what scripts/fixtures.sh wrote with Release7.
+// TestDynamoDBFixture opens what scripts/fixtures.sh wrote with v0.7.
 func TestDynamoDBFixture(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()

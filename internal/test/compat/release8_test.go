@@ -6,11 +6,11 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-// TestRelease8Fixtures opens what scripts/fixtures.sh wrote with Release8.
+// TestRelease8Fixtures opens what scripts/fixtures.sh wrote with v0.8.
 func TestRelease8Fixtures(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
-	version := Release8.Protocol()
+	version := 8
 	t.Run(string(Release8Groups), func(t *testing.T) {
 		c, _ := startGroups(t, Release8Groups)
 		c.await("the end of the move", noneBusy) // it is past its deadline, so it may finish or be cancelled

@@ -81,12 +81,12 @@ func TestScaleOutFromTheRelease(t *testing.T) {
 	checkContents(t, c.Dir)
 }
 
-// founded starts a new demo cluster with groups of four, in which some nodes lie. It then has protocol 5,
-// so that they are not convicted, and take part in every change.
+// founded starts a new demo cluster with groups of four, in which some nodes lie. It does not remove them,
+// so that they take part in its changes.
 func founded(t *testing.T, nodes int, liars ...int) *operated {
 	flags := []string{"--demo", "--group-size", "4"}
 	if len(liars) > 0 {
-		flags = append(flags, "--protocol", "5")
+		flags = append(flags, "--set", "remove-liars=off")
 	}
 	c := testcluster.NewCLI(t, testcluster.Tagma(t)).Init(filepath.Join(t.TempDir(), "cluster"), nodes, flags...)
 	for id := range nodes {

@@ -14,7 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-// TestSingleNodeFixture opens what scripts/fixtures.sh wrote with Release4.
+// TestSingleNodeFixture opens what scripts/fixtures.sh wrote with v0.4.
 func TestSingleNodeFixture(t *testing.T) {
 	t.Parallel()
 	t.Run("parity", func(t *testing.T) { checkParity(t, SingleNode, 4096) })

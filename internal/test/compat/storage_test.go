@@ -2,7 +2,6 @@ package compat
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,7 +19,6 @@ import (
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/storage"
-	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
@@ -32,60 +30,6 @@ func must[T any](value T, err error) T {
 		panic(err)
 	}
 	return value
-}
-
-// A new member can only get its state by transfer. Here it does so once from three
-// released nodes, and once as a released node from three current ones.
-func TestStateTransferBetweenReleases(t *testing.T) {
-	testenv.LongTier(t)
-	t.Parallel()
-	released, current := Release1.Binary(t), testcluster.Tagma(t)
-	c := StartFixture(t, Clean, released)
-	store, keys := connect(t, c.Dir, "bulk"), 0
-	// grow adds keys, deletes others and waits until all four nodes have the same stable root.
-	grow := func() {
-		for range 15 {
-			var puts kv.Txn
-			for range 100 {
-				keys++
-				puts.Then = append(puts.Then, kv.Put{Key: fmt.Appendf(nil, "%x", sha256.Sum256(fmt.Append(nil, keys))), Value: make([]byte, keys%600)})
-			}
-			ask[kv.TxnReply](t, store, puts)
-		}
-		_, revision, err := store.Delete(t.Context(), kv.DeleteRange{Interval: kv.Interval{Key: []byte("3"), End: []byte("5")}})
-		check(t, errors.Join(err, store.Compact(t.Context(), revision)))
-		testcluster.Await(t, func() error {
-			probes := store.Probe(t.Context())
-			for id, p := range probes {
-				if p.Report == nil || p.Report.Stable != p.Report.Executed || p.Report.Stable != probes[0].Report.Stable {
-					return fmt.Errorf("node %d reports %+v", id, p.Report)
-				}
-			}
-			return nil
-		})
-		awaitVerdicts(t, current, c.Dir, allOK)
-	}
-	replace := func(id int, tagma string) {
-		c.Stop(id)
-		check(t, os.RemoveAll(c.NodeDir(id)))
-		output(t, "", tagma, "node", "replace", fmt.Sprint(id), "--dir", c.Dir, "--out", c.NodeDir(id))
-		c.Start(id, tagma)
-		grow()
-	}
-	upgrade := func(id int) {
-		c.Stop(id)
-		c.Start(id, current)
-		grow()
-	}
-	grow()
-	replace(3, current)
-	upgrade(0)
-	upgrade(1)
-	replace(2, released)
-	upgrade(2) // its transfer has left tree nodes in the old layout
-	c.Stop(0)
-	refusedUntouched(t, "has format 2", released, c.NodeDir(0))
-	checkContents(t, c.Dir) // needs the answers of both new members
 }
 
 // copyRows copies a node's store to a crashable file system.

@@ -15,15 +15,15 @@ import (
 
 const tableProgram = "internal/test/compat/testdata/tableprogram"
 
-// checkTableUpgrade checks the fixture's table, cursor and receipt, and a program for its release:
+// checkTableUpgrade checks the fixture's table, cursor and receipt, and a program built with each client:
 // before `table upgrade`, after it, and after the shards have split.
 func checkTableUpgrade(t *testing.T, c *operated) {
-	released, rebuilt := Release2.Program(t, tableProgram), testcluster.Program(t, tableProgram)
+	released, rebuilt := NewestRelease.Program(t, tableProgram), testcluster.Program(t, tableProgram)
 	cursor, err := os.ReadFile(filepath.Join(c.Dir, "cursor"))
 	check(t, err)
 	args := []string{c.Dir, strings.TrimSpace(string(cursor))}
 	receipt := filepath.Join(t.TempDir(), "receipt.json")
-	output(t, "", Release2.Binary(t), "get", "user10/total", "--table", "orders", "--verified", "--receipt", receipt, "--dir", c.Dir, "--timeout", "1m")
+	output(t, "", NewestRelease.Binary(t), "get", "user10/total", "--table", "orders", "--verified", "--receipt", receipt, "--dir", c.Dir, "--timeout", "1m")
 	open := openOrders(t, c.Dir)
 	works := func(programs ...string) {
 		t.Helper()
@@ -39,8 +39,7 @@ func checkTableUpgrade(t *testing.T, c *operated) {
 	}
 	works(released, rebuilt)
 	c.run("table", "upgrade", "orders")
-	commandFails(t, "use a newer release", released, args...)
-	works(rebuilt)
+	works(released, rebuilt)
 
 	for i := range 64 { // their history stays
 		key := fmt.Append(nil, "ballast", i)
@@ -61,5 +60,5 @@ func checkTableUpgrade(t *testing.T, c *operated) {
 		}
 		return err
 	})
-	works(rebuilt)
+	works(released, rebuilt)
 }

@@ -20,7 +20,7 @@ func TestReleasedClientContendsWithNewOnes(t *testing.T) {
 	t.Parallel()
 	const teller = "internal/test/compat/testdata/teller"
 	programs := map[string]string{"old": NewestRelease.Program(t, teller), "new": testcluster.Program(t, teller)}
-	nodes := testcluster.NewCLI(t, testcluster.Tagma(t)).Init(filepath.Join(t.TempDir(), "cluster"), 8, "--group-size", "4", "--protocol", strconv.Itoa(NewestRelease.Protocol())) // the released client must read the genesis file
+	nodes := testcluster.NewCLI(t, NewestRelease.Binary(t)).Init(filepath.Join(t.TempDir(), "cluster"), 8, "--group-size", "4") // the released client must read the genesis file
 	nodes.StartAll(testcluster.Tagma(t))
 	c := operate(t, nodes)
 	c.awaitHealth(NewestRelease.Protocol())

@@ -19,7 +19,7 @@ import (
 	"github.com/tagma-db/tagma/node"
 )
 
-// TestUnfinishedFixtures opens what scripts/fixtures.sh wrote with Release3.
+// TestUnfinishedFixtures opens what scripts/fixtures.sh wrote with v0.3.
 func TestUnfinishedFixtures(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()

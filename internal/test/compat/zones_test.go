@@ -17,7 +17,7 @@ import (
 
 const zones = 3
 
-// TestScaleOutToThreeZones follows docs/operating/plan.md#zones. A cluster of v0.5 with
+// TestScaleOutToThreeZones follows docs/operating/plan.md#zones. A cluster of the last release with
 // groups of four is upgraded and resized, and then loses each zone. That release's clients keep
 // writing, reading and watching, and none of their calls may fail.
 func TestScaleOutToThreeZones(t *testing.T) {
@@ -27,7 +27,7 @@ func TestScaleOutToThreeZones(t *testing.T) {
 }
 
 func resizeToThreeZones(t *testing.T, nodes int) {
-	released, began := Release5.Binary(t), time.Now()
+	released, began := NewestRelease.Binary(t), time.Now()
 	processes := testcluster.NewCLI(t, released).Init(filepath.Join(t.TempDir(), "cluster"), nodes, "--zones", "a,b,c", "--group-size", "4", "--clients", "2")
 	processes.StartAll(released)
 	c := operate(t, processes)

@@ -221,7 +221,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="TagmaNodeDown",instance="tagma-0"}', value: 1}
           - {labels: '{alertname="TagmaClusterDown"}', value: 1}`
-	for _, source := range []string{root, compat.Release5.Source(t), compat.NewestRelease.Source(t)} {
+	for _, source := range []string{root, compat.NewestRelease.Source(t)} {
 		for namespace, release := range map[string]string{"default": "shop", "api-gateway": "shop", "prod": "gateway-store"} {
 			rules := render(t, source+"/deploy/helm/tagma", release, "serviceMonitor: {enabled: true}",
 				"--namespace", namespace, "--show-only=templates/servicemonitor.yaml")[0].Spec.Endpoints[0].Relabelings

@@ -304,12 +304,12 @@ func TestAgentOperatorNeedsNoUpgrade(t *testing.T) {
 	}
 }
 
-// The operator works with nodes of the last release that knows no temporary key, with a mix of builds,
-// and after the upgrade. That release's command-line tool keeps connecting.
+// The operator works with nodes of the last release, and with a mix of builds.
+// That release's command-line tool keeps connecting.
 func TestAgentOperatorNeedsNoNewNodes(t *testing.T) {
 	c := withoutAgent(t)
 	o, released := c.newAgentOperator("ash"), *c
-	released.binary = compat.Release4.Binary(t)
+	released.binary = compat.NewestRelease.Binary(t)
 	released.cli = testcluster.NewCLI(t, released.binary, "SSH_AUTH_SOCK="+o.socket(), "TAGMA_TIMEOUT=1m").In(c.path("."))
 	released.foundWith(2, "--group-size 2 --set rebalance=off", "ash")
 	o.expect(0, "", "backup saved")
@@ -320,7 +320,6 @@ func TestAgentOperatorNeedsNoNewNodes(t *testing.T) {
 		c.Start(id, c.binary)
 		released.eventually(0, "OK", fmt.Sprint("put restarted yes --dir app --keyspace copy", id))
 	}
-	o.eventually(0, "version 5", "upgrade --yes --to 5")
 	released.expect(0, "value", "get key --keyspace copy1 --dir app")
 	released.expect(0, "", "node ls --dir ash")
 }

@@ -1,4 +1,4 @@
-// Command tableprogram uses the fixture's table through the API of release 357cff8 alone. Its
+// Command tableprogram uses the fixture's table as an application does. Its
 // arguments are a client directory and a cursor.
 package main
 
