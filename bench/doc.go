@@ -141,8 +141,7 @@
 // A variant says whether the hosts share a key, an address, both or neither. An address for each host needs root. etcd has no
 // limits by key or address, so it runs only the first variant, with and without TLS. Ratios are to etcd without TLS.
 //
-// -client builds the hosts with an older Go client, whose hosts may lose their leases in restart. A client of v0.5 wakes
-// 100 times a second while a call waits, so spread a thousand of those over several -processes.
+// -client builds the hosts with the Go client of another commit, such as that of the last release.
 //
 // On two slow cores, 1,000 hosts and the nodes can need more CPU time than there is. The hosts' goroutines then wait for
 // seconds, and leases end although the nodes answer promptly.

@@ -16,34 +16,17 @@ func hostWith(losses fleet.Losses) fleet.State {
 func TestFleetCheckFailsOnEachKindOfLoss(t *testing.T) {
 	before := []fleet.State{hostWith(fleet.Losses{Leases: 1})}
 	for _, c := range []struct {
-		after   fleet.State
-		mayLose bool
-		want    string
+		after fleet.State
+		want  string
 	}{
-		{before[0], false, "<nil>"},
-		{hostWith(fleet.Losses{Leases: 2}), false, "lost 1 leases"},
-		{hostWith(fleet.Losses{Leases: 1, Watches: 1}), false, "1 watches"},
-		{hostWith(fleet.Losses{Leases: 2, Watches: 1}), true, "<nil>"},
-		{hostWith(fleet.Losses{Leases: 1, Events: 1}), true, "1 events"},
-		{fleet.State{Lease: 1, Failure: "timeout", Losses: before[0].Losses}, true, "1 of 1 hosts have no lease or no watch\n  - 1 × timeout"},
+		{before[0], "<nil>"},
+		{hostWith(fleet.Losses{Leases: 2}), "lost 1 leases"},
+		{hostWith(fleet.Losses{Leases: 1, Watches: 1}), "1 watches"},
+		{hostWith(fleet.Losses{Leases: 1, Events: 1}), "1 events"},
+		{fleet.State{Lease: 1, Failure: "timeout", Losses: before[0].Losses}, "1 of 1 hosts have no lease or no watch\n  - 1 × timeout"},
 	} {
-		if got := fmt.Sprint(new(fleetPhase).judge(before, []fleet.State{c.after}, c.mayLose, false)); !strings.Contains(got, c.want) {
+		if got := fmt.Sprint(new(fleetPhase).judge(before, []fleet.State{c.after})); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %s", c, got)
-		}
-	}
-}
-
-func TestFleetCheckThatLetsLeasesEndAllowsNothingElse(t *testing.T) {
-	others := slices.Clip(slices.Repeat([]fleet.State{hostWith(fleet.Losses{})}, 3))
-	for want, after := range map[string]fleet.State{
-		"<nil>":         hostWith(fleet.Losses{Leases: 1}),
-		"2 leases":      hostWith(fleet.Losses{Leases: 2}),
-		"1 watches":     hostWith(fleet.Losses{Leases: 1, Watches: 1}),
-		"1 events":      hostWith(fleet.Losses{Events: 1}),
-		"have no lease": {Watching: true, Losses: fleet.Losses{Leases: 1}},
-	} {
-		if got := fmt.Sprint(new(fleetPhase).judge(nil, append(others, after), false, true)); !strings.Contains(got, want) {
-			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -20,9 +20,8 @@ type fleetOptions struct {
 	idle, wait                        time.Duration
 	nice, processes                   int
 	memory                            string
-	protocol                          int
 	client                            string // a commit
-	upgrade, check, leasesMayEnd      bool
+	check                             bool
 }
 
 // words is a flag with a comma-separated list.
@@ -72,12 +71,9 @@ func (o *fleetOptions) register(f *flag.FlagSet) {
 	f.IntVar(&o.nice, "nice", 10, "fleet: niceness of the hosts' processes")
 	f.IntVar(&o.processes, "processes", 1, "fleet: processes over which the hosts are spread, except in the requests phase")
 	f.StringVar(&o.memory, "memory", "", "fleet, volume: memory budget of each Tagma node, a `size` such as 256MiB (default: the node's)")
-	f.IntVar(&o.protocol, "protocol", 0, "fleet: protocol `version` of the Tagma cluster (default: the newest)")
-	f.BoolVar(&o.upgrade, "upgrade", false, "fleet: upgrade the Tagma cluster from -protocol to the newest version before the hosts start")
-	f.StringVar(&o.client, "client", "", "fleet: build the hosts with the Go client of this `commit`; an older one needs -protocol")
+	f.StringVar(&o.client, "client", "", "fleet: build the hosts with the Go client of this `commit`")
 	f.BoolVar(&o.check, "check", false, "fleet: fail if a host of Tagma does not join, loses a lease, a watch or an event, or waits without a reason\n"+
 		"volume: fail on a view change, a failed call, a lost lease, a WAL of 512 MiB, memory over the budget, or if delete returns under 90% of the space")
-	f.BoolVar(&o.leasesMayEnd, "leases-may-end", false, "fleet: with -check, let a quarter of the hosts lose a lease in each phase, if they take new ones")
 }
 
 func (o *fleetOptions) validate() error {

@@ -31,10 +31,9 @@ type fleetPhase struct {
 
 // fleetStep is how a phase runs.
 type fleetStep struct {
-	name    string
-	run     func(*fleetRun, context.Context, *fleetPhase) error
-	kills   bool // servers, which therefore have no CPU profile
-	mayLose bool // leases and watches, but no event of a watch that goes on; only with a released client
+	name  string
+	run   func(*fleetRun, context.Context, *fleetPhase) error
+	kills bool // servers, which therefore have no CPU profile
 }
 
 var fleetSteps = []fleetStep{
@@ -45,7 +44,7 @@ var fleetSteps = []fleetStep{
 	{name: "primary", run: (*fleetRun).killPrimary, kills: true},
 	{name: "replace", run: (*fleetRun).replaceMember, kills: true},
 	{name: "liar", run: (*fleetRun).addLiar, kills: true},
-	{name: "restart", run: (*fleetRun).restartAll, kills: true, mayLose: true},
+	{name: "restart", run: (*fleetRun).restartAll, kills: true},
 }
 
 // runPhases runs the selected phases one after the other, on the same fleet.
@@ -53,15 +52,12 @@ func (f *fleetRun) runPhases(ctx context.Context) error {
 	steps := slices.DeleteFunc(slices.Clone(fleetSteps), func(s fleetStep) bool {
 		return s.name != "join" && !f.o.fleet.has(s.name) || s.name == "liar" && f.tagma == nil
 	})
-	for i := range steps {
-		steps[i].mayLose = steps[i].mayLose && f.o.fleet.client != ""
-	}
 	for i, step := range steps {
 		// A lease that is no longer renewed ends only after its TTL. A later phase notices that,
-		// unless there is none or it excuses the loss.
+		// unless there is none.
 		var hold time.Duration
-		switch last := i+1 == len(steps) || steps[i+1].mayLose; {
-		case last && (step.kills || f.o.fleet.check):
+		switch {
+		case i+1 == len(steps) && (step.kills || f.o.fleet.check):
 			hold = fleet.TTL + time.Second
 		case step.kills:
 			hold = renewalInterval
@@ -94,11 +90,11 @@ func (f *fleetRun) runPhase(ctx context.Context, step fleetStep, hold time.Durat
 	if err := errors.Join(err, stopProfile()); err != nil {
 		return errors.Join(failure, err)
 	}
-	after, err := f.auditFleet(ctx)
+	after, err := f.audit(f.fleet)
 	if err != nil {
 		return errors.Join(failure, err)
 	}
-	if err := p.judge(before, after, step.mayLose, f.o.fleet.leasesMayEnd); err != nil {
+	if err := p.judge(before, after); err != nil {
 		f.failures = append(f.failures, fmt.Errorf("%s: %w", step.name, err))
 	}
 	f.phases = append(f.phases, p)
@@ -112,19 +108,6 @@ func (f *fleetRun) runPhase(ctx context.Context, step fleetStep, hold time.Durat
 func pause(ctx context.Context, d time.Duration) error {
 	launch.Sleep(ctx, d)
 	return ctx.Err()
-}
-
-// auditFleet is audit for the whole fleet. If leases may end, it gives their hosts time to take new ones.
-func (f *fleetRun) auditFleet(ctx context.Context) ([]fleet.State, error) {
-	for end := time.Now().Add(f.o.fleet.wait); ; {
-		states, err := f.audit(f.fleet)
-		if err != nil || !f.o.fleet.leasesMayEnd || countHosts(states, fleet.State.Joined) == len(states) || time.Now().After(end) {
-			return states, err
-		}
-		if err := pause(ctx, renewalInterval); err != nil {
-			return nil, err
-		}
-	}
 }
 
 // audit returns the hosts' states. A host whose key the cluster no longer has under its lease has
@@ -144,7 +127,7 @@ func (f *fleetRun) audit(hosts hostProcesses) ([]fleet.State, error) {
 }
 
 // judge counts the hosts and their losses, and returns what is wrong with them.
-func (p *fleetPhase) judge(before, after []fleet.State, mayLose, leasesMayEnd bool) (err error) {
+func (p *fleetPhase) judge(before, after []fleet.State) (err error) {
 	var causes, reasons []string
 	for i, s := range after {
 		var old fleet.State
@@ -162,11 +145,7 @@ func (p *fleetPhase) judge(before, after []fleet.State, mayLose, leasesMayEnd bo
 	if p.joined = len(after) - len(reasons); len(reasons) > 0 {
 		err = fmt.Errorf("%d of %d hosts have no lease or no watch%s", len(reasons), len(after), summarise(reasons))
 	}
-	tolerated := 0
-	if leasesMayEnd {
-		tolerated = len(after) / 4
-	}
-	if p.lost.Events > 0 || !mayLose && (p.lost.Watches > 0 || p.lost.Leases > tolerated) {
+	if p.lost != (fleet.Losses{}) {
 		err = errors.Join(err, fmt.Errorf("the hosts lost %d leases, %d watches and %d events%s", p.lost.Leases, p.lost.Watches, p.lost.Events, summarise(causes)))
 	}
 	return err

@@ -26,9 +26,6 @@ func (l *lab) startTagmaFleet(ctx context.Context, o options, v variant, keys in
 	if o.fleet.has("liar") {
 		flags = append(flags, "--demo")
 	}
-	if o.fleet.protocol != 0 {
-		flags = append(flags, "--protocol", fmt.Sprint(o.fleet.protocol))
-	}
 	if o.fleet.memory != "" {
 		v.startFlags = []string{"--memory", o.fleet.memory}
 	}
@@ -36,14 +33,7 @@ func (l *lab) startTagmaFleet(ctx context.Context, o options, v variant, keys in
 	s := l.newTagma(v)
 	cluster := tagmaFleet{s, l}
 	servers := &fleetServers{s, cluster, l, make([]cost, groupSize)}
-	if err := l.launchTagma(ctx, s, v, groupSize, flags...); err != nil || !o.fleet.upgrade {
-		return servers, err
-	}
-	if err := servers.awaitReady(ctx, o); err != nil {
-		return nil, err
-	}
-	_, err := cluster.operate(ctx, "upgrade", "--yes")
-	return servers, err
+	return servers, l.launchTagma(ctx, s, v, groupSize, flags...)
 }
 
 func (t tagmaFleet) access(key int) fleet.Access {
