@@ -7,8 +7,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"sync/atomic"
-
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
 const (
@@ -109,7 +107,7 @@ func (b *dynamoBed) createShards(ctx context.Context, table string) error {
 		return err
 	}
 	defer c.Close() // or its sessions would add to the load
-	_, err = plumbing.Tables.CreateOrdered(ctx, c.Keyspace(dynamoKeyspace), table, b.shards)
+	_, err = c.Keyspace(dynamoKeyspace).ControlPlane().CreateOrdered(ctx, table, b.shards)
 	return err
 }
 

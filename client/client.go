@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/base/queryctx"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -160,7 +159,7 @@ func (c *Client) Do(ctx context.Context, op []byte) ([]byte, error) {
 // the read, the operation is ordered as by [Client.Do]. The machine's Execute
 // must therefore answer it as its Read does. Deadlines and errors are those of Do.
 func (c *Client) Read(ctx context.Context, op []byte) ([]byte, error) {
-	out := c.current().conn.Do(ctx, &conn.Call{Op: op, Read: true, MayWrite: true, Query: queryctx.Has(ctx)})
+	out := c.current().conn.Do(ctx, &conn.Call{Op: op, Read: true, MayWrite: true})
 	return out.Result, out.Err
 }
 
@@ -179,10 +178,5 @@ func (c *Client) Close() {
 	}
 }
 
-// Soon is ctx for operations that each take no longer than the client's timeout, whatever the
-// deadline of ctx. An operation that waits, unsent, behind others of this client gets the
-// timeout anew whenever one of them is answered, up to the deadline of ctx.
-//
-// Deprecated: Give each operation a context with its own deadline, or with none to use
-// [Options].Timeout.
-func (c *Client) Soon(ctx context.Context) context.Context { return c.conn.Router.Soon(ctx) }
+// soon is ControlPlane.Soon.
+func (c *Client) soon(ctx context.Context) context.Context { return c.conn.Router.Soon(ctx) }

@@ -24,12 +24,12 @@ var ErrIncomplete = outcome.ErrIncomplete
 // error. ctx is for the whole: no step takes longer than the client's timeout.
 func (c *Client) ExecuteAll(ctx context.Context, op kv.Op, received func(bytes int) error) (kv.Result, error) {
 	x := completion{c: c, received: received}
-	result, err := c.Execute(c.Soon(ctx), op)
+	result, err := c.Execute(c.soon(ctx), op)
 	if x.stripped = errors.Is(err, kv.CodeAnswerTooLarge); x.stripped { // nothing was done
 		if lease, ok := op.(kv.TimeToLive); ok {
 			return x.timeToLive(ctx, lease.ID)
 		}
-		result, err = c.Execute(c.Soon(ctx), withoutPrev(op))
+		result, err = c.Execute(c.soon(ctx), withoutPrev(op))
 	}
 	txn, isTxn := op.(kv.Txn)
 	reply, _ := result.Reply.(kv.TxnReply)
@@ -200,7 +200,7 @@ func (x *completion) timeToLive(ctx context.Context, id int64) (kv.Result, error
 		return kv.Result{}, err
 	}
 	slices.SortFunc(keys, bytes.Compare)
-	result, err := x.c.Execute(x.c.Soon(ctx), kv.TimeToLive{ID: id})
+	result, err := x.c.Execute(x.c.soon(ctx), kv.TimeToLive{ID: id})
 	if lease, ok := result.Reply.(kv.LeaseReply); ok {
 		lease.Keys = keys
 		result.Reply = lease

@@ -14,11 +14,24 @@ import (
 	"github.com/tagma-db/tagma/internal/pbft"
 )
 
-// ControlPlane gives Tagma's own tools access to a client's links and routes.
-//
-// Deprecated: It is not for applications, because its methods use internal types and may
-// change in any release. Use the tagma command to operate a cluster.
+// ControlPlane gives Tagma's own servers and tools access to a client's links and routes, and to the
+// operations that administer a cluster. Applications do not need it: its methods use internal
+// types, and may change in any release. Use the tagma command to operate a cluster.
 type ControlPlane struct{ Client *Client }
+
+// ControlPlane returns the part of c that is for Tagma's own servers and tools.
+func (c *Client) ControlPlane() ControlPlane { return ControlPlane{c} }
+
+// Soon is ctx for operations that each take no longer than the client's timeout, whatever the
+// deadline of ctx. An operation that waits, unsent, behind others of this client gets the
+// timeout anew whenever one of them is answered, up to the deadline of ctx.
+func (p ControlPlane) Soon(ctx context.Context) context.Context { return p.Client.soon(ctx) }
+
+// ReadQuery is Client.Read for a query of package service, which replicas may run in their workers.
+func (p ControlPlane) ReadQuery(ctx context.Context, op []byte) ([]byte, error) {
+	out := p.Client.current().conn.Do(ctx, &conn.Call{Op: op, Read: true, MayWrite: true, Query: true})
+	return out.Result, out.Err
+}
 
 // Group returns a client of one group's cluster keyspace that shares the links.
 func (p ControlPlane) Group(id uint64) *Client {
@@ -35,8 +48,8 @@ func (p ControlPlane) Read(ctx context.Context, op []byte) ([]byte, error) {
 // of a write for which the client has had no reply.
 func (p ControlPlane) DiscardHorizons() { p.Client.conn.Router.DiscardHorizons() }
 
-// Versions is Client.Versions that waits at most grace once a quorum has answered.
-func (p ControlPlane) Versions(ctx context.Context, grace time.Duration) Versions {
+// VersionsWithin is Versions that waits at most grace once a quorum has answered.
+func (p ControlPlane) VersionsWithin(ctx context.Context, grace time.Duration) Versions {
 	p.Client.conn.Settle(ctx)
 	return versionsOf(p.Client.conn.Query(ctx, []byte(protocol.Query), grace))
 }

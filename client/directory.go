@@ -61,14 +61,6 @@ func WriteFile(path string, content []byte, mode fs.FileMode) error {
 	return files.WriteFile(path, content, mode)
 }
 
-// WriteEpochs replaces the membership history that a directory records.
-func WriteEpochs(dir string, chain []*message.Closing) error { return files.WriteEpochs(dir, chain) }
-
-// ReadEpochs reads a directory's membership history, as far as it verifies from g.
-func ReadEpochs(dir string, g *Genesis) ([]*message.Closing, error) {
-	return files.ReadEpochs(dir, g)
-}
-
 // ReadConfig returns the newest configuration that a directory records.
 func ReadConfig(dir string) (*message.Config, error) { return files.ReadConfig(dir) }
 

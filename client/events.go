@@ -55,7 +55,7 @@ func (c *Client) Events(ctx context.Context, o EventOptions) iter.Seq2[machine.E
 			events.MaxTopics, machine.MaxTopicBytes)
 	} else if o.From == 0 {
 		var now events.Answer
-		now, _, startErr = c.askPublisher(c.Soon(ctx), &conn.Call{Op: events.Query{Topics: topics}.Encode()})
+		now, _, startErr = c.askPublisher(c.soon(ctx), &conn.Call{Op: events.Query{Topics: topics}.Encode()})
 		o.From = now.Through + 1
 	}
 	return func(yield func(machine.Event, error) bool) {
@@ -151,7 +151,7 @@ func (e *eventFeed) follow(ctx context.Context, from uint64) error {
 func (e *eventFeed) ask(ctx context.Context, q events.Query) (a events.Answer, reached uint64, err error) {
 	q.Topics = e.topics
 	for {
-		a, reached, err = e.c.askPublisher(e.c.Soon(ctx), &conn.Call{Op: q.Encode()})
+		a, reached, err = e.c.askPublisher(e.c.soon(ctx), &conn.Call{Op: q.Encode()})
 		if !unanswered(err) || !e.c.conn.Router.Rest(ctx) {
 			return a, reached, err
 		}
@@ -179,7 +179,7 @@ func (e *eventFeed) pushed(list []changes.Event, upTo int64) (delivery, error) {
 
 func (e *eventFeed) read(ctx context.Context, from, to int64) (_ delivery, next int64, _ error) {
 	q := events.Query{From: uint64(from), To: uint64(to), Topics: e.topics}
-	a, _, err := e.c.askPublisher(e.c.Soon(ctx), &conn.Call{Op: q.Encode(), Page: to-from >= farBehind})
+	a, _, err := e.c.askPublisher(e.c.soon(ctx), &conn.Call{Op: q.Encode(), Page: to-from >= farBehind})
 	return e.delivery(a.Events, a.Through), int64(a.Through) + 1, err
 }
 

@@ -31,16 +31,16 @@ func (x *Exhibit) Proven() bool { return x.Item != nil && x.Charge.Signed() }
 // Evidence gathers what the reports name, by accused, charge and id, and asks
 // for each item until a replica shows it or ctx ends. No replica can make up a
 // proven item, keep one back that another shows, or send more than it may hold.
-func (c *Client) Evidence(ctx context.Context, probes []Probe) []Exhibit {
-	cfg := c.Config()
+func (p ControlPlane) Evidence(ctx context.Context, probes []Probe) []Exhibit {
+	cfg := p.Client.Config()
 	if len(gather(probes)) > 0 {
-		cfg = ControlPlane{c}.History(ctx).Config
+		cfg = p.History(ctx).Config
 	}
-	return ControlPlane{c}.Evidence(ctx, cfg, probes)
+	return p.EvidenceWith(ctx, cfg, probes)
 }
 
-// Evidence is Client.Evidence with a configuration that may include more earlier epochs.
-func (p ControlPlane) Evidence(ctx context.Context, cfg *message.Config, probes []Probe) []Exhibit {
+// EvidenceWith is Evidence with a configuration that may include more earlier epochs.
+func (p ControlPlane) EvidenceWith(ctx context.Context, cfg *message.Config, probes []Probe) []Exhibit {
 	c, all := p.Client, gather(probes)
 	opener := message.NewOpener(cfg, auth.Ed25519{})
 	room := make([]int, quorum.MaxN) // bytes that a replica may still show; 0: it is not asked again

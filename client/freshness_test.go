@@ -55,7 +55,7 @@ func TestAbsentTablesCostNoMemory(t *testing.T) {
 
 func TestWatchRaisesTheFloor(t *testing.T) {
 	c := standIn(t, firstKey, func([]byte, *conn.Call) conn.Outcome { return conn.Outcome{Version: 7} })
-	if revision, err := c.Beyond(t.Context(), 1); revision != 7 || !refusesProof(c, 6) {
+	if revision, err := c.beyond(t.Context(), 1); revision != 7 || !refusesProof(c, 6) {
 		t.Errorf("after news of revision %d (%v), a proof of revision 6 is accepted", revision, err)
 	}
 }

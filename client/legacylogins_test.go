@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -26,7 +25,7 @@ func TestGenesisTurnsLegacyLoginsOff(t *testing.T) {
 			}
 		}
 		login := kv.Access{Do: kv.Login, User: kv.Root}
-		copy(login.Signature[:], ed25519.Sign(key, kv.LoginStatement([]byte("locked"), plumbing.ControlPlane{Client: c}.Key(), kv.Root)))
+		copy(login.Signature[:], ed25519.Sign(key, kv.LoginStatement([]byte("locked"), c.ControlPlane().Key(), kv.Root)))
 		if _, err := c.Execute(t.Context(), login); !errors.Is(err, want) {
 			t.Errorf("with legacy-logins %s, such a login gets %v, want %v", setting, err, want)
 		}

@@ -85,7 +85,7 @@ func (c *Client) Lock(ctx context.Context, name string, lease int64, value []byt
 	held.Key = fmt.Appendf(nil, "%s/%x", name, lease)
 	one := kv.Interval{Key: held.Key}
 	first := kv.Range{Interval: all, SortBy: kv.TargetCreate, Limit: 1, KeysOnly: true} // values could find no room
-	reply, now, err := c.Txn(c.Soon(ctx), kv.Txn{
+	reply, now, err := c.Txn(c.soon(ctx), kv.Txn{
 		Compares: []kv.Compare{{Interval: one, Target: kv.TargetCreate, Relation: kv.Equal}},
 		Then:     []kv.Op{kv.Put{Key: held.Key, Value: value, Lease: lease}, first},
 		Else:     []kv.Op{kv.Range{Interval: one, KeysOnly: true}, first},
@@ -105,7 +105,7 @@ func (c *Client) Lock(ctx context.Context, name string, lease int64, value []byt
 	}
 	if reply.Succeeded { // nobody waits any more; another call of the lease would
 		own := kv.Compare{Interval: one, Target: kv.TargetCreate, Relation: kv.Equal, Number: held.Created}
-		c.Txn(c.Soon(context.WithoutCancel(ctx)), kv.Txn{Compares: []kv.Compare{own}, Then: []kv.Op{kv.DeleteRange{Interval: one}}})
+		c.Txn(c.soon(context.WithoutCancel(ctx)), kv.Txn{Compares: []kv.Compare{own}, Then: []kv.Op{kv.DeleteRange{Interval: one}}})
 	}
 	return Held{}, err
 }
@@ -136,7 +136,7 @@ func (c *Client) turn(ctx context.Context, all kv.Interval, mine int64, follow F
 
 // Holder is the oldest key of a name, as Lock makes them; ok is false if nobody holds it.
 func (c *Client) Holder(ctx context.Context, name string) (pair kv.KV, revision int64, ok bool, err error) {
-	reply, revision, err := c.Range(c.Soon(ctx), kv.Range{Interval: kv.Prefix([]byte(name + "/")), SortBy: kv.TargetCreate, Limit: 1})
+	reply, revision, err := c.Range(c.soon(ctx), kv.Range{Interval: kv.Prefix([]byte(name + "/")), SortBy: kv.TargetCreate, Limit: 1})
 	if err != nil || len(reply.KVs) == 0 {
 		return pair, revision, false, err
 	}

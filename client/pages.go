@@ -85,7 +85,7 @@ func (p *pager) readFrom(ctx context.Context, c *Client, op kv.Op, long bool) (k
 
 func (p *pager) call(ctx context.Context, c *Client, k *conn.Call) (kv.Result, error) {
 	k.MaxAge = p.maxAge
-	result, err := c.result(c.Soon(ctx), k)
+	result, err := c.result(c.soon(ctx), k)
 	if err == nil {
 		p.horizon, p.of, p.maxAge = k.Horizon, c.conn.Name, 0
 	}
@@ -106,7 +106,7 @@ func (p *pager) readRange(ctx context.Context, op kv.Range, exact, long bool) (k
 		return replyOf[kv.RangeReply](p.read(ctx, op, long))
 	}
 	return replyOf[kv.RangeReply](follow(p.c, func(c *Client) (kv.Result, error) {
-		raw, err := c.encode(c.Soon(ctx), op)
+		raw, err := c.encode(c.soon(ctx), op)
 		if err != nil {
 			return kv.Result{}, err
 		}

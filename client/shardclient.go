@@ -151,7 +151,7 @@ func (c *Client) explainRefusal(ctx context.Context, reply kv.Reply, err error) 
 
 // shardHeader reads the encoded header of c's keyspace. It is empty if there is none.
 func (c *Client) shardHeader(ctx context.Context) ([]byte, error) {
-	reply, _, err := execute[kv.ShardReply](c.Soon(ctx), c.Keyspace(string(c.conn.Name)), kv.GetShard{})
+	reply, _, err := execute[kv.ShardReply](c.soon(ctx), c.Keyspace(string(c.conn.Name)), kv.GetShard{})
 	if lacks(protocol.Splits, err) {
 		return nil, nil
 	}

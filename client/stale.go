@@ -27,7 +27,7 @@ func (c *Client) GetStale(ctx context.Context, key []byte, maxAge time.Duration)
 	return pair, pair.Key != nil, err
 }
 
-// getSince is described in package tablehooks, as GetSince.
+// getSince is TableControl.GetSince in one keyspace.
 func (c *Client) getSince(ctx context.Context, key []byte, maxAge time.Duration) (pair kv.KV, revision int64, _ error) {
 	reply, revision, err := replyOf[kv.RangeReply](follow(c, func(c *Client) (kv.Result, error) {
 		op, err := c.encode(ctx, kv.Range{Interval: kv.Interval{Key: key}})

@@ -12,7 +12,7 @@ import (
 // may send. A shard can also be opened as a plain keyspace, as by a gateway or by --keyspace. So Client.Execute, which all
 // of these use, asks a shard for its stream's period before it sends an operation that would discard records.
 
-// streamOwnerKey marks the context of the two calls that are exempt: HoldHistory and TrimStream of package tablehooks.
+// streamOwnerKey marks the context of the two calls that are exempt: HoldHistory and TrimStream of TableControl.
 type streamOwnerKey struct{}
 
 func asStreamOwner(ctx context.Context) context.Context {

@@ -10,7 +10,7 @@ import (
 
 // Probe is what one replica says of itself when it is asked.
 type Probe struct {
-	ID        int             // the seat; see Client.NodeIDs
+	ID        int             // the seat; see ControlPlane.NodeIDs
 	Connected bool            // a link is made
 	Failure   string          // why not, if that is known
 	Report    *message.Report // nil: it did not answer in time

@@ -240,7 +240,7 @@ func compactAllBut(ctx context.Context, c *Client, keep int64) error {
 }
 
 func (c *Client) currentRevision(ctx context.Context) (int64, error) {
-	result, err := c.Execute(c.Soon(ctx), kv.Access{Do: kv.AccessStatus}) // needs no permission
+	result, err := c.Execute(c.soon(ctx), kv.Access{Do: kv.AccessStatus}) // needs no permission
 	return result.Revision, err
 }
 

@@ -42,7 +42,7 @@ func enablesAuth(op kv.Op) bool {
 }
 
 func hasAuth(ctx context.Context, c *Client) (bool, error) {
-	status, _, err := execute[kv.AccessReply](c.Soon(ctx), c.As(""), kv.Access{Do: kv.AccessStatus})
+	status, _, err := execute[kv.AccessReply](c.soon(ctx), c.As(""), kv.Access{Do: kv.AccessStatus})
 	return status.Enabled, err
 }
 
@@ -55,7 +55,7 @@ func refuseOpenTables(ctx context.Context, c *Client) error {
 	if enabled, err := hasAuth(ctx, c); err != nil || enabled { // nothing changes, and the caller may be anyone
 		return notEnabled(err)
 	}
-	open, err := openTables(ctx, c)
+	open, err := c.ControlPlane().OpenTables(ctx)
 	if err != nil || len(open) == 0 {
 		return notEnabled(err)
 	}
@@ -98,12 +98,13 @@ func refuseOpenCreation(ctx context.Context, c *Client, name string) error {
 	return tableError(ErrOpenTable, "set TableOptions.RootPassword", "keyspace %q has authentication, so table %q needs it too", c.conn.Name, name)
 }
 
-// openTables is described in package tablehooks.
-func openTables(ctx context.Context, c *Client) (open []catalog.OpenTable, _ error) {
+// OpenTables lists the tables of the client's keyspace that have no authentication, by name. A key that may not list tables finds none.
+func (p ControlPlane) OpenTables(ctx context.Context) (open []catalog.OpenTable, _ error) {
+	c := p.Client
 	if _, tooLong := catalog.Home(string(c.conn.Name), "t"); tooLong != nil {
 		return nil, nil
 	}
-	listed, err := indexedNames(c.Soon(ctx), c)
+	listed, err := indexedNames(c.soon(ctx), c)
 	if errors.Is(err, ErrDenied) {
 		return nil, nil
 	} else if err != nil {

@@ -53,7 +53,7 @@ func (c *Client) TableVerified(ctx context.Context, name string, o VerifyOptions
 }
 
 func openTable(ctx context.Context, name string, home *Client) (*Table, error) {
-	found, revision, err := home.Range(home.Soon(ctx), kv.Range{Interval: descriptorKey})
+	found, revision, err := home.Range(home.soon(ctx), kv.Range{Interval: descriptorKey})
 	switch {
 	case errors.Is(err, kv.CodeNotLoggedIn):
 		return nil, tableError(kv.CodeNotLoggedIn, "run `tagma user login NAME --table "+shell.Word(name)+"`", "%v", kv.CodeNotLoggedIn)
@@ -74,7 +74,7 @@ func openTable(ctx context.Context, name string, home *Client) (*Table, error) {
 // missingTable says why a home has no descriptor.
 func missingTable(ctx context.Context, name string, home *Client) error {
 	const next = "see `tagma table ls` and `tagma table create`"
-	switch found, revision, err := home.Range(home.Soon(ctx), kv.Range{Interval: kv.Interval{Key: creationKeys.Key, End: append(slices.Clip(descriptorKey.Key), 0)}, KeysOnly: true}); {
+	switch found, revision, err := home.Range(home.soon(ctx), kv.Range{Interval: kv.Interval{Key: creationKeys.Key, End: append(slices.Clip(descriptorKey.Key), 0)}, KeysOnly: true}); {
 	case err != nil && !needsUser(err):
 		return err
 	case found.Count > 0 && bytes.HasPrefix(found.KVs[0].Key, creationKeys.Key):

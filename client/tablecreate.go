@@ -117,7 +117,7 @@ func (c *Client) createTable(ctx context.Context, name string, o TableOptions, n
 		_ = abandonCreations(ctx, home, "") // otherwise the table's deletion does it
 	}
 	if d.ordered() {
-		_ = correctIndex(ctx, c, name) // otherwise a gateway's next listing does it
+		_ = c.ControlPlane().CorrectIndex(ctx, name) // otherwise a gateway's next listing does it
 	}
 	return t, nil
 }

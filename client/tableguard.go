@@ -72,7 +72,7 @@ func (l TableLayout) suitsDynamoDB() bool { return l.RouteSeparator == "/" && l.
 
 // readSchema returns nil if the table has no schema. An application may use the same key for something else.
 func (t *Table) readSchema(ctx context.Context) (*schemaHead, error) {
-	pair, _, err := t.Get(t.home.Soon(ctx), []byte(schemaRow))
+	pair, _, err := t.Get(t.home.soon(ctx), []byte(schemaRow))
 	if err != nil {
 		return nil, except(err, kv.CodeDenied) // the table has users, so no gateway can serve it
 	}

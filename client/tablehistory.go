@@ -58,7 +58,7 @@ func (t *Table) History(ctx context.Context) (TableHistory, error) {
 func shorterPeriod(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 func shardHistory(ctx context.Context, c *Client) (TableHistory, error) {
-	reply, _, err := execute[kv.RetentionReply](c.Soon(ctx), c, kv.GetRetention{})
+	reply, _, err := execute[kv.RetentionReply](c.soon(ctx), c, kv.GetRetention{})
 	if lacks(protocol.TableHistories, err) {
 		_, err = c.currentRevision(ctx) // the shard may have split
 	}
@@ -82,8 +82,10 @@ func (t *Table) SetHistory(ctx context.Context, period time.Duration) error {
 	return t.storePeriod(ctx, period, false)
 }
 
-// holdHistory implements tablehooks.Hooks.HoldHistory.
-func holdHistory(ctx context.Context, t *Table, period time.Duration) error {
+// HoldHistory makes a table keep at least so much history for its stream, whatever its own period and the cluster's
+// setting are. A period of 0 ends that. It works at the quota, and can be repeated.
+func (x TableControl) HoldHistory(ctx context.Context, period time.Duration) error {
+	t := x.table
 	return t.storePeriod(asStreamOwner(ctx), period, true)
 }
 
@@ -107,7 +109,7 @@ func (t *Table) storePeriod(ctx context.Context, period time.Duration, stream bo
 		return tableError(ErrTableArgument, "run `"+upgrade+"` first", "table %q is fixed, and so keeps all history until you compact it", t.name) //quoted: by Command
 	}
 	return t.explain(ctx, partialFailure(t.eachShard(func(c *Client) error {
-		_, err := c.Execute(c.Soon(ctx), kv.SetRetention{Millis: millis, Stream: stream})
+		_, err := c.Execute(c.soon(ctx), kv.SetRetention{Millis: millis, Stream: stream})
 		if lacks(protocol.TableHistories, err) {
 			return tableError(errors.ErrUnsupported, "run `tagma upgrade`", "a table can have its own history only from protocol version %d on", protocol.TableHistories.Since())
 		}
@@ -137,19 +139,23 @@ func (t *Table) Compact(ctx context.Context, keep int64) error {
 	return compactTable(ctx, t, keep)
 }
 
-// trimStream implements tablehooks.Hooks.TrimStream.
-func trimStream(ctx context.Context, t *Table) error { return compactTable(asStreamOwner(ctx), t, 0) }
+// TrimStream is Table.Compact with 0, also for a table that has a stream.
+func (x TableControl) TrimStream(ctx context.Context) error {
+	t := x.table
+	return compactTable(asStreamOwner(ctx), t, 0)
+}
 
 func compactTable(ctx context.Context, t *Table, keep int64) error {
 	return t.explain(ctx, partialFailure(t.eachShard(func(c *Client) error { return compactAllBut(ctx, c, keep) })))
 }
 
-// oldestCursor implements tablehooks.Hooks.OldestCursor.
-func oldestCursor(ctx context.Context, t *Table) (string, error) {
+// OldestCursor returns the earliest position at which a table can be read, and from which it can be watched.
+func (x TableControl) OldestCursor(ctx context.Context) (string, error) {
+	t := x.table
 	var mu sync.Mutex
 	at := shardRevisions{}
 	errs := t.readShards(func() { clear(at) }, func(c *Client) error {
-		result, err := c.Execute(c.Soon(ctx), kv.Changes{From: kv.Position{Revision: 1}}) // it asks for no change
+		result, err := c.Execute(c.soon(ctx), kv.Changes{From: kv.Position{Revision: 1}}) // it asks for no change
 		if err = except(err, kv.CodeCompacted); err != nil {
 			return err
 		}

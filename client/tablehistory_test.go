@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/tablehooks"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -32,7 +31,7 @@ func TestStreamOfOneShardStopsACompaction(t *testing.T) {
 			if err := table.Compact(ctx, 0); !errors.Is(err, client.ErrStreamHistory) {
 				t.Errorf("the compaction gives %v", err)
 			}
-			s.must(tablehooks.Registered[*client.Client, *client.Table]().HoldHistory(ctx, table, 0))
+			s.must(table.ControlPlane().HoldHistory(ctx, 0))
 		}
 	})
 }
@@ -41,7 +40,7 @@ func TestStreamOfOneShardStopsACompaction(t *testing.T) {
 func TestDefragmentAtTheQuotaKeepsAStream(t *testing.T) {
 	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
 		s, ctx, key := startSites(t, network, testcluster.Genesis(1), 0), t.Context(), kv.Key([]byte("k"))
-		c, hooks := testcluster.Connect(t, s.Options), tablehooks.Registered[*client.Client, *client.Table]()
+		c := testcluster.Connect(t, s.Options)
 		table, err := c.CreateTable(ctx, "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 1}})
 		s.must(err)
 		route, err := table.Route(key)
@@ -50,7 +49,7 @@ func TestDefragmentAtTheQuotaKeepsAStream(t *testing.T) {
 		_, revision, err := route.Delete(ctx, kv.DeleteRange{Interval: key})
 		s.must(err)
 		s.must(route.Compact(ctx, revision))
-		s.must(hooks.HoldHistory(ctx, table, 24*time.Hour))
+		s.must(table.ControlPlane().HoldHistory(ctx, 24*time.Hour))
 		operator := s.Options
 		operator.Key = s.Key("operator")
 		s.Submit(testcluster.Admin(t, operator), &directory.Configure{Name: "keyspace-quota", Value: "1"})
@@ -64,10 +63,10 @@ func TestDefragmentAtTheQuotaKeepsAStream(t *testing.T) {
 				t.Errorf("want revision %d, and the shard has %+v, %v", want, now, err)
 			}
 		}
-		_, _, err = client.ControlPlane{Client: c}.DefragmentTable(ctx, table)
+		_, _, err = c.ControlPlane().DefragmentTable(ctx, table)
 		s.must(err)
 		expectCompacted(revision)
-		s.must(hooks.TrimStream(ctx, table))
+		s.must(table.ControlPlane().TrimStream(ctx))
 		expectCompacted(revision + 1)
 	})
 }
@@ -78,7 +77,7 @@ func TestNoCallTrimsAStream(t *testing.T) {
 		c := testcluster.Connect(t, s.Options)
 		table, err := c.CreateTable(ctx, "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 1}})
 		s.must(err)
-		s.must(tablehooks.Registered[*client.Client, *client.Table]().HoldHistory(ctx, table, 24*time.Hour))
+		s.must(table.ControlPlane().HoldHistory(ctx, 24*time.Hour))
 		route, err := table.Route(key)
 		s.must(err)
 		s.put(route, "k", "v")
@@ -92,7 +91,7 @@ func TestNoCallTrimsAStream(t *testing.T) {
 					t.Errorf("%#v gives %v", op, err)
 				}
 			}
-			if _, err := (client.ControlPlane{Client: shard}).CompactAll(ctx); !errors.Is(err, client.ErrStreamHistory) || client.Unknown(err) {
+			if _, err := shard.ControlPlane().CompactAll(ctx); !errors.Is(err, client.ErrStreamHistory) || client.Unknown(err) {
 				t.Errorf("the compaction of all history gives %v", err)
 			}
 		}

@@ -62,8 +62,10 @@ func (c *Client) tryTables(ctx context.Context, names []string) []error {
 	return errs
 }
 
-// correctIndex is described in package tablehooks.
-func correctIndex(ctx context.Context, c *Client, name string) error {
+// CorrectIndex lists a table under the key for its format, and under no other.
+// If the client may not read the table's descriptor, it only makes sure that the table has some key.
+func (p ControlPlane) CorrectIndex(ctx context.Context, name string) error {
+	c := p.Client
 	index := c.tableIndex()
 	entries, err := indexEntries(ctx, index, name) // before the descriptor, so that they are not those of a later table
 	if err != nil {

@@ -7,8 +7,9 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// readAt is described in package tablehooks, as ReadAt.
-func readAt(ctx context.Context, t *Table, p shard.Point, op kv.Op) (shard.Place, kv.Result, error) {
+// ReadAt sends a read to the shard that holds a point, and returns that shard's place. The point's root must exist.
+func (x TableControl) ReadAt(ctx context.Context, p shard.Point, op kv.Op) (shard.Place, kv.Result, error) {
+	t := x.table
 	route := *t.home
 	route.part = tablePart{table: t, point: p}
 	var leaf shard.Place
@@ -17,13 +18,14 @@ func readAt(ctx context.Context, t *Table, p shard.Point, op kv.Op) (shard.Place
 		if readsHistory(op) {
 			return c.readPage(ctx, op, false)
 		}
-		return c.Execute(c.Soon(ctx), op)
+		return c.Execute(c.soon(ctx), op)
 	})
 	return leaf, result, t.explain(ctx, err)
 }
 
-// leafRevisions is described in package tablehooks, as Revisions.
-func leafRevisions(ctx context.Context, t *Table, keys kv.Interval) (map[shard.Place]int64, error) {
+// Revisions returns a revision of each shard that has every acknowledged write to some keys.
+func (x TableControl) Revisions(ctx context.Context, keys kv.Interval) (map[shard.Place]int64, error) {
+	t := x.table
 	byNode, err := t.scanRevisions(ctx, kv.Range{Interval: keys}, nil)
 	if err != nil {
 		return nil, t.explain(ctx, err)

@@ -151,7 +151,7 @@ func (c *Client) eachLeaseCopy(ctx context.Context, id int64, do func(*Client) e
 		return do(c)
 	}
 	x := leaseCall{route: c, op: kv.TimeToLive{ID: id}}
-	if _, err := x.run(c.Soon(ctx)); err != nil {
+	if _, err := x.run(c.soon(ctx)); err != nil {
 		return err
 	}
 	var mu sync.Mutex

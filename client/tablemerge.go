@@ -119,7 +119,7 @@ func (t *Table) merge(ctx context.Context, op kv.Range, at shardRevisions, yield
 // settledRevision returns a revision that has every acknowledged write to some keys. That of a
 // transaction across keyspaces may still be a lock, which a read at a revision would ignore.
 func (c *Client) settledRevision(ctx context.Context, keys kv.Interval) (int64, error) {
-	result, err := c.scanShard(c.Soon(ctx), kv.Barrier{Keys: keys}, 0)
+	result, err := c.scanShard(c.soon(ctx), kv.Barrier{Keys: keys}, 0)
 	if lacks(protocol.Transactions, err) { // so there are no locks
 		return c.currentRevision(ctx)
 	}

@@ -11,8 +11,10 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// createOrderedTable, isOrdered and firstNumber are described in package tablehooks.
-func createOrderedTable(ctx context.Context, c *Client, name string, shards int) (*Table, error) {
+// CreateOrdered is CreateTable for the rows of a DynamoDB table, with the route separator "/". From protocol version 8
+// on, the table is ordered (see package shard), and earlier releases cannot open it. shards may be 0. The result is raw.
+func (p ControlPlane) CreateOrdered(ctx context.Context, name string, shards int) (*Table, error) {
+	c := p.Client
 	t, err := c.createTable(ctx, name, TableOptions{TableLayout: TableLayout{Shards: shards, RouteSeparator: "/"}}, orderedFormat)
 	if err != nil {
 		return nil, err
@@ -20,9 +22,12 @@ func createOrderedTable(ctx context.Context, c *Client, name string, shards int)
 	return t.Raw(), nil
 }
 
-func (t *Table) isOrdered() bool { return t.layout.ordered() }
+// IsOrdered reports whether a table places routes by the numbers that they carry.
+func (x TableControl) IsOrdered() bool { return x.table.layout.ordered() }
 
-func (t *Table) firstNumber(key []byte) uint64 {
+// FirstNumber returns the first number in the shard of an ordered table that holds a key, as far as the splits are known.
+func (x TableControl) FirstNumber(key []byte) uint64 {
+	t := x.table
 	tree := t.tree.Load()
 	first, _ := tree.table.Bounds(tree.leaf(tree.table.Locate(key)).Place)
 	return first

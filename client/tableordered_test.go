@@ -18,7 +18,7 @@ var taggedKeys = kv.Prefix([]byte("i:"))
 
 func (m *model) createOrdered(shards int) *Table {
 	m.t.Helper()
-	table, err := createOrderedTable(m.t.Context(), m.client(firstKey, unlimited), "t", shards)
+	table, err := m.client(firstKey, unlimited).ControlPlane().CreateOrdered(m.t.Context(), "t", shards)
 	m.must(err)
 	return table
 }
@@ -167,7 +167,7 @@ func TestIndexHidesAnOrderedTableFromEarlierReleases(t *testing.T) {
 	if names, err := c.Tables(ctx); err != nil || !slices.Equal(names, []string{"t", "t-2"}) {
 		t.Errorf("the tables are %q (%v)", names, err)
 	}
-	m.must(correctIndex(ctx, c, "t-2"))
+	m.must(c.ControlPlane().CorrectIndex(ctx, "t-2"))
 	m.expectIndex(c, "t", "t-2", "t/")
 	m.must(c.DeleteTable(ctx, "t"))
 	m.expectIndex(c, "t-2")
@@ -177,8 +177,8 @@ func TestTableIsOrderedFromProtocol8On(t *testing.T) {
 	for version, want := range map[int]bool{protocol.V2: false, protocol.V7: false, protocol.V8: true} {
 		m := newModel(t, version)
 		m.createOrdered(2)
-		if got := m.reopen().isOrdered(); got != want {
-			t.Errorf("in version %d, isOrdered is %t", version, got)
+		if got := m.reopen().ControlPlane().IsOrdered(); got != want {
+			t.Errorf("in version %d, IsOrdered is %t", version, got)
 		}
 	}
 }
@@ -190,7 +190,7 @@ func TestOrderedCreationRollsBackInAGroupThatLacksTheVersion(t *testing.T) {
 			m.protocol = protocol.V7
 		}
 	}
-	_, err := createOrderedTable(t.Context(), m.client(firstKey, unlimited), "t", 2)
+	_, err := m.client(firstKey, unlimited).ControlPlane().CreateOrdered(t.Context(), "t", 2)
 	if err == nil || Unknown(err) || !strings.Contains(err.Error(), "upgrade has not yet reached") {
 		t.Fatalf("the creation ends with %v", err)
 	}

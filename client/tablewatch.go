@@ -163,7 +163,7 @@ func (t *Table) watchStart(ctx context.Context, keys kv.Interval, o TableWatchOp
 	var mu sync.Mutex
 	start = newCursor(t.layout.Shards, 0)
 	add := func(c *Client) (kv.Result, error) {
-		now, err := c.Execute(c.Soon(ctx), kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
+		now, err := c.Execute(c.soon(ctx), kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
 		from := given.next(c.part.node.Place)
 		switch {
 		case err != nil:

@@ -82,7 +82,7 @@ func TestRouteWatchPassesPointers(t *testing.T) {
 		route, err := m.reopen().Route(keys)
 		m.must(err)
 		var beyond, followed int64
-		go func() { beyond, _ = route.Beyond(ctx, 1) }()
+		go func() { beyond, _ = route.beyond(ctx, 1) }()
 		go func() {
 			for r, err := range route.Watch(ctx, keys, WatchOptions{From: 5}) {
 				if err == nil {

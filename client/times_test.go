@@ -12,7 +12,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/shard"
-	"github.com/tagma-db/tagma/internal/base/tablehooks"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/bubble"
@@ -136,7 +135,7 @@ func checkLeaves(t *testing.T, table *client.Table, last int64) {
 	leaves := func(under *shard.Place) map[shard.Place]bool {
 		var mu sync.Mutex
 		found := map[shard.Place]bool{}
-		err := tablehooks.Registered[*client.Client, *client.Table]().Leaves(t.Context(), table, under, func() { clear(found) }, func(leaf shard.Place, c *client.Client) error {
+		err := table.ControlPlane().Leaves(t.Context(), under, func() { clear(found) }, func(leaf shard.Place, c *client.Client) error {
 			result, err := c.Execute(t.Context(), kv.GetHistory{})
 			if err != nil {
 				return err

@@ -35,7 +35,7 @@ func (c *Client) compactAll(ctx context.Context) (int64, error) {
 func (c *Client) compactPast(ctx context.Context, revision int64) (int64, error) {
 	skip, err := c.shouldSkip(ctx, revision)
 	if skip {
-		_, err = c.Execute(c.Soon(ctx), kv.Skip{Revision: revision + 1})
+		_, err = c.Execute(c.soon(ctx), kv.Skip{Revision: revision + 1})
 		if err = except(err, kv.CodeOldRevision); err == nil { // or writers have passed it
 			return revision + 1, afterSkip(except(c.Compact(ctx, revision+1), kv.CodeCompacted))
 		}
@@ -52,7 +52,7 @@ func (c *Client) shouldSkip(ctx context.Context, revision int64) (bool, error) {
 	if !deleted || c.part.table != nil { // a table cannot follow an etcd
 		return deleted, err
 	}
-	_, err = c.Execute(c.Soon(ctx), kv.TimeToLive{ID: importmark.Lease})
+	_, err = c.Execute(c.soon(ctx), kv.TimeToLive{ID: importmark.Lease})
 	if errors.Is(err, kv.CodeLeaseNotFound) {
 		return true, nil
 	}
@@ -72,7 +72,7 @@ func afterSkip(err error) error {
 func (c *Client) deletedKeysAt(ctx context.Context, revision int64) (bool, error) {
 	op := kv.Changes{From: kv.Position{Revision: revision}, To: revision}
 	for op.From.Revision == revision {
-		reply, _, err := execute[kv.ChangesReply](c.Soon(ctx), c, op)
+		reply, _, err := execute[kv.ChangesReply](c.soon(ctx), c, op)
 		if err != nil {
 			return false, err
 		}
@@ -92,7 +92,7 @@ func (c *Client) shedTombstones(ctx context.Context) (shed bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	_, err = c.Execute(c.Soon(ctx), kv.Changes{From: kv.Position{Revision: revision - 1}, To: revision - 2})
+	_, err = c.Execute(c.soon(ctx), kv.Changes{From: kv.Position{Revision: revision - 1}, To: revision - 2})
 	if !errors.Is(err, kv.CodeCompacted) {
 		return false, err
 	}

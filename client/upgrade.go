@@ -75,16 +75,17 @@ func (p ControlPlane) CheckMachineUpgrade(nodes map[int]MemberVersion, protocolV
 // needs every node with a seat to support it, and a threshold of one operator. Afterwards
 // older builds refuse the nodes' data directories; this may also be so after an error.
 // It is safe to call again. The client must use the keyspace pbft.ClusterKeyspace.
-func (c *Client) Upgrade(ctx context.Context, version int, operator auth.Signer) error {
+func (p ControlPlane) Upgrade(ctx context.Context, version int, operator auth.Signer) error {
+	c := p.Client
 	if !bytes.Equal(c.conn.Name, pbft.ClusterKeyspace) {
 		return Refuse("open the client with the keyspace pbft.ClusterKeyspace", "an upgrade is an operation of the cluster keyspace")
 	}
-	if err := (ControlPlane{c}).StartUpgrade(ctx, version, operator); err != nil {
+	if err := p.StartUpgrade(ctx, version, operator); err != nil {
 		return err
 	}
 	ctx, cancel := sshagent.WithTimeout(ctx, c.conn.Router.Timeout)
 	defer cancel()
-	for pause := tick; c.Versions(ctx).Active() < version; pause = flow.Backoff(pause, tick, time.Second) {
+	for pause := tick; p.Versions(ctx).Active() < version; pause = flow.Backoff(pause, tick, time.Second) {
 		if !c.conn.Router.Pause(ctx, pause) {
 			return &Error{Outcome: OutcomeUnknown, Cause: fmt.Sprintf("the upgrade has started, but protocol version %d is not in force yet", version),
 				Next: "`tagma upgrade` names the nodes that it waits for"}
@@ -93,14 +94,14 @@ func (c *Client) Upgrade(ctx context.Context, version int, operator auth.Signer)
 	return nil
 }
 
-// StartUpgrade is Client.Upgrade without the wait for the other nodes.
+// StartUpgrade is Upgrade without the wait for the other nodes.
 func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator auth.Signer) error {
 	c := p.Client
-	versions := c.Versions(ctx)
+	versions := p.Versions(ctx)
 	if versions.Active() >= version {
 		return nil
 	}
-	if _, err := p.CheckUpgrade(versions.byNode(c.NodeIDs()), version); err != nil {
+	if _, err := p.CheckUpgrade(versions.byNode(p.NodeIDs()), version); err != nil {
 		return err
 	}
 	if !protocol.Has(versions.Active(), protocol.Directory) {
@@ -117,8 +118,8 @@ func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator au
 // Consents returns the operation that executes a signed proposal of a directory.Upgrade, with the
 // consent of every member.
 func (p ControlPlane) Consents(ctx context.Context, order *directory.Proposal) (op *control.Enable, err error) {
-	c, op := p.Client, &control.Enable{Proposal: *order}
-	members, u := c.Versions(ctx).byNode(c.NodeIDs()), op.Upgrade().Upgrade
+	op = &control.Enable{Proposal: *order}
+	members, u := p.Versions(ctx).byNode(p.NodeIDs()), op.Upgrade().Upgrade
 	if u.Machine != 0 {
 		_, err = p.CheckMachineUpgrade(members, u.Version, u.Machine)
 	} else {
@@ -204,7 +205,7 @@ func (p ControlPlane) collectConsents(ctx context.Context, upgrade protocol.Upgr
 			return consents, nil
 		}
 		if refused == nil || ctx.Err() == nil {
-			refused = answers.errNoConsent(missing, c.NodeIDs(), upgrade)
+			refused = answers.errNoConsent(missing, p.NodeIDs(), upgrade)
 		}
 		if len(consents) == 0 || !c.conn.Router.Pause(ctx, pause) {
 			return nil, refused

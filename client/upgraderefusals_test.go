@@ -51,7 +51,7 @@ func (s *upgradeScript) upgrade() error {
 		s.enabled[seat] = true
 		return message.Done, s.result
 	}
-	return s.connect(clientKey, string(pbft.ClusterKeyspace)).Upgrade(ctx, protocol.Newest, auth.NewSigner(testKey(101)))
+	return s.connect(clientKey, string(pbft.ClusterKeyspace)).ControlPlane().Upgrade(ctx, protocol.Newest, auth.NewSigner(testKey(101)))
 }
 
 func (s *upgradeScript) consent(seat int, status *protocol.Status) {
@@ -141,5 +141,5 @@ func TestUpgradeNeedsAKnownVersionAndTheClusterKeyspace(t *testing.T) {
 		expectError(t, fmt.Sprint("version ", version), newer.CanEnable(version), want)
 	}
 	c := newModel(t, protocol.Newest).client(firstKey, 0)
-	expectError(t, "the default keyspace", c.Upgrade(t.Context(), protocol.Newest, nil), "cluster keyspace")
+	expectError(t, "the default keyspace", c.ControlPlane().Upgrade(t.Context(), protocol.Newest, nil), "cluster keyspace")
 }

@@ -82,8 +82,8 @@ func (v Versions) Fingerprint(version int) (fingerprint wire.Digest, ok bool) {
 // Versions asks every member which protocol versions it supports. It needs no
 // quorum, and waits until all members that are connected or still connecting have
 // answered, ctx ends, or the client's timeout has passed.
-func (c *Client) Versions(ctx context.Context) Versions {
-	return ControlPlane{c}.Versions(ctx, c.conn.Router.Timeout)
+func (p ControlPlane) Versions(ctx context.Context) Versions {
+	return p.VersionsWithin(ctx, p.Timeout())
 }
 
 // versionsOf decodes the answers to a query that members answer with their versions.

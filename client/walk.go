@@ -8,8 +8,11 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// walkShards is described in package tablehooks, as Walk.
-func walkShards(ctx context.Context, t *Table, op kv.Range, from shardwalk.Position) ([]kv.KV, *shardwalk.Position, error) {
+// Walk returns the next pairs of a range in ascending order, all from one shard, and the position after them. That is nil at
+// the end of the walk. It starts the walk again if the position is not one of this table. Like a range across shards, it
+// sees every transaction that was acknowledged before.
+func (x TableControl) Walk(ctx context.Context, op kv.Range, from shardwalk.Position) ([]kv.KV, *shardwalk.Position, error) {
+	t := x.table
 	table := &t.tree.Load().table
 	if !from.In(table) {
 		from = shardwalk.Position{}

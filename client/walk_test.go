@@ -16,7 +16,7 @@ import (
 func (m *model) walk(from shardwalk.Position, open func(read int) *Table) (keys []string) {
 	m.t.Helper()
 	for read := 0; ; read++ {
-		pairs, next, err := walkShards(m.t.Context(), open(read), kv.Range{Interval: allKeys, Limit: 7}, from)
+		pairs, next, err := open(read).ControlPlane().Walk(m.t.Context(), kv.Range{Interval: allKeys, Limit: 7}, from)
 		m.must(err)
 		keys = append(keys, keysOf(pairs)...)
 		if next == nil {

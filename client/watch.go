@@ -11,14 +11,8 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// Beyond waits until the keyspace's revision is above after, and returns one that it
+// beyond waits until the keyspace's revision is above after, and returns one that it
 // has reached: f+1 replicas say so.
-//
-// Deprecated: Use [Client.AwaitVersion]. [Client.Watch] and [Client.Events] also say what has changed.
-func (c *Client) Beyond(ctx context.Context, after int64) (revision int64, err error) {
-	return c.beyond(ctx, after)
-}
-
 func (c *Client) beyond(ctx context.Context, after int64) (revision int64, err error) {
 	if !c.part.isRoute() {
 		return c.conn.Beyond(ctx, after, c.conn.Rollbacks())
@@ -111,7 +105,7 @@ func (c *Client) watch(ctx context.Context, keys kv.Interval, o WatchOptions, pr
 		startErr = refusedBy(kv.CodeEmptyKey)
 	} else if o.From <= 0 {
 		var now kv.Result
-		now, startErr = c.Execute(c.Soon(ctx), kv.Access{Do: kv.AccessStatus}) // needs no permission
+		now, startErr = c.Execute(c.soon(ctx), kv.Access{Do: kv.AccessStatus}) // needs no permission
 		o.From = now.Revision + 1
 	}
 	return func(yield func(Revision, error) bool) {

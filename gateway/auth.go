@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -39,7 +38,7 @@ func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest
 		return nil, status.FromContextError(err).Err()
 	}
 	defer leave()
-	ctx = plumbing.Soon(ctx, s.g.o.Client)
+	ctx = s.g.o.Client.ControlPlane().Soon(ctx)
 	term, _, err := s.g.users.newTerm(ctx)
 	if err != nil {
 		return nil, asStatus(ctx, err)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -91,7 +90,7 @@ func (u *users) termOf(ctx context.Context, who login) (tokenTerm, bool) {
 // newTerm asks the cluster for the term of a login that follows, and whether it needs logins.
 func (u *users) newTerm(ctx context.Context) (t tokenTerm, authEnabled bool, _ error) {
 	floor, _ := u.terms.current()
-	result, err := u.client.Execute(plumbing.Soon(ctx, u.client), kv.Access{Do: kv.AccessStatus})
+	result, err := u.client.Execute(u.client.ControlPlane().Soon(ctx), kv.Access{Do: kv.AccessStatus})
 	rules, _ := result.Reply.(kv.AccessReply)
 	return u.terms.begin(rules.LoginPolicy(), floor), rules.Enabled, err
 }
@@ -118,7 +117,7 @@ func (u *users) of(ctx context.Context) (login, error) {
 	if !enabled {
 		return login{}, cmp.Or(asStatus(ctx, err), invalid)
 	}
-	user, salt, err := u.client.LoginWithToken(plumbing.Soon(ctx, u.client), token)
+	user, salt, err := u.client.LoginWithToken(u.client.ControlPlane().Soon(ctx), token)
 	var refused kv.Code
 	if errors.As(err, &refused) {
 		u.failures.fail(hostOf(ctx))

@@ -15,7 +15,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -170,7 +169,7 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, stream grpc.ServerSt
 		writing.Release() // a download can take minutes, and needs only one part at a time
 		for sent := int64(0); sent < size; {
 			if sent%snapshotCheckSpan == 0 && !s.g.quorum.lost() {
-				if _, err := c.Execute(plumbing.Soon(ctx, c), kv.Access{Do: kv.AccessCheck, Role: kv.Root}); refused(err) {
+				if _, err := c.Execute(c.ControlPlane().Soon(ctx), kv.Access{Do: kv.AccessCheck, Role: kv.Root}); refused(err) {
 					return err
 				}
 			}

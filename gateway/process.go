@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
 // usualConnections is how many a gateway tries to have memory and open files for, unless Options.MaxConnections says otherwise.
@@ -65,7 +64,7 @@ func (p *process) enforce() (stop func()) {
 	defer p.mu.Unlock()
 	if p.serving++; p.serving == 1 {
 		p.idle = make(chan struct{})
-		go p.table.enforce(p.idle, plumbing.ControlPlane{Client: p.client}.Timeout())
+		go p.table.enforce(p.idle, p.client.ControlPlane().Timeout())
 	}
 	return func() {
 		p.mu.Lock()

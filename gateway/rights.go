@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/flow"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -95,7 +94,7 @@ func (m *rulesMonitor) while(ctx context.Context, check, call func(context.Conte
 // only has to be logged in.
 func (g *Gateway) whileReadable(ctx context.Context, c *client.Client, keys kv.Interval, call func(context.Context) error) error {
 	return g.quorum.rules.while(ctx, func(ctx context.Context) error {
-		_, err := c.Execute(plumbing.Soon(ctx, c), kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: len(keys.Key) > 0}})
+		_, err := c.Execute(c.ControlPlane().Soon(ctx), kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: len(keys.Key) > 0}})
 		return err
 	}, call)
 }

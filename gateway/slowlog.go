@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
 // LogSlowCalls sets the duration from which Options.Log gets a call as slow, or the default of 2 s for 0. It applies to
@@ -72,7 +71,7 @@ func (x *v1) logIfSlow(pattern string, began time.Time) {
 
 func (g *Gateway) slowCall(ctx context.Context, operation string) monitorhttp.SlowCall {
 	who, _ := g.users.local(ctx) // anonymous if the token is invalid
-	return monitorhttp.SlowCall{Address: hostOf(ctx), User: who.user, Operation: operation, Keyspace: plumbing.ControlPlane{Client: g.o.Client}.KeyspaceName()}
+	return monitorhttp.SlowCall{Address: hostOf(ctx), User: who.user, Operation: operation, Keyspace: g.o.Client.ControlPlane().KeyspaceName()}
 }
 
 // keysOfTxn returns the first range on a transaction's outermost level, or else the first key.

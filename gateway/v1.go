@@ -23,7 +23,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/memory"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -55,7 +54,7 @@ func (g *Gateway) newV1() http.Handler {
 			if token := r.Header.Get("Authorization"); token != "" {
 				r = r.WithContext(metadata.NewIncomingContext(r.Context(), metadata.Pairs("authorization", token)))
 			}
-			x := &v1{g: g, w: w, r: r.WithContext(plumbing.Soon(r.Context(), g.o.Client))}
+			x := &v1{g: g, w: w, r: r.WithContext(g.o.Client.ControlPlane().Soon(r.Context()))}
 			defer x.logIfSlow(pattern, time.Now())
 			x.who, x.told = g.identify(r.Context())
 			x.c = x.who.as(g.o.Client)
@@ -390,7 +389,7 @@ func (x *v1) evidence() error {
 		return err
 	}
 	list := []map[string]any{}
-	for _, e := range x.c.Evidence(x.r.Context(), x.c.Probe(x.r.Context())) {
+	for _, e := range x.c.ControlPlane().Evidence(x.r.Context(), x.c.Probe(x.r.Context())) {
 		one := map[string]any{"id": e.ID.String(), "replica": e.Culprit, "charge": e.Charge.String(), "seen_by": e.Seen, "proven": e.Proven()}
 		if e.Item != nil {
 			item := e.Item.Encode()

@@ -17,7 +17,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/base/memory"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -127,7 +126,7 @@ func (x *v1) batch() error {
 	}
 	var writing sync.WaitGroup
 	for _, item := range writes {
-		writing.Go(func() { x.writeItem(plumbing.Soon(ctx, x.c), item, ttl) })
+		writing.Go(func() { x.writeItem(x.c.ControlPlane().Soon(ctx), item, ttl) })
 	}
 	(&batchReader{x: x, held: memory.NewHold(ctx)}).readAll(ctx, reads)
 	writing.Wait()
@@ -212,7 +211,7 @@ func (r *batchReader) readGroup(ctx context.Context, group []*batchItem) (again 
 		err = errBatchLate
 	} else if err == nil {
 		err = r.x.g.process.reads.runPart(ctx, func() (err error) {
-			if replies, err = r.fetch(plumbing.Soon(ctx, r.x.c), group); err != nil {
+			if replies, err = r.fetch(r.x.c.ControlPlane().Soon(ctx), group); err != nil {
 				return err
 			}
 			return r.accept(replies)

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/node"
 )
@@ -12,7 +11,7 @@ import (
 func TestHTTPAPIRefusesWritesToADynamoDBTable(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Connect(t, testcluster.Start(t, testcluster.Genesis(1), node.Options{}).Options)
-	_, err := plumbing.Tables.CreateOrdered(t.Context(), c, "items", 2)
+	_, err := c.ControlPlane().CreateOrdered(t.Context(), "items", 2)
 	must(t, err)
 	a := serveAPI(t, c)
 	a.table = "items"

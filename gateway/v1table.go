@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/catalog"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -70,7 +69,7 @@ func (x *v1) openTable(ctx context.Context, name string) (*client.Table, error) 
 // requireRootIfOpen is for a keyspace with authentication. A table without it checks no user, so it would
 // give everyone all rights of the gateway's key.
 func (x *v1) requireRootIfOpen(ctx context.Context, table string) error {
-	keyspace := plumbing.ControlPlane{Client: x.c}.KeyspaceName()
+	keyspace := x.c.ControlPlane().KeyspaceName()
 	home, _ := catalog.Home(keyspace, table) // the table has been opened, so its name is valid
 	result, err := x.g.check(ctx, x.c.Keyspace(home), login{}, home, kv.Access{Do: kv.AccessStatus})
 	if rules, _ := result.Reply.(kv.AccessReply); err != nil || rules.Enabled {

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
 // writeProofAge is for how long a write shows that writes work. It also bounds what callers without
@@ -35,7 +34,7 @@ type writeMonitor struct {
 
 // orderNothing is the trial. Any client key may send it, and it touches no keyspace and no audit log.
 func orderNothing(ctx context.Context, c *client.Client) error {
-	plane, group := plumbing.ControlPlane{Client: c}, c.Config().Group
+	plane, group := c.ControlPlane(), c.Config().Group
 	ctx, cancel := context.WithTimeout(ctx, plane.Timeout())
 	defer cancel()
 	_, err := plane.Group(group).Do(ctx, control.EncodeOp(group, &control.Version{}))

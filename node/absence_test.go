@@ -17,7 +17,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -53,7 +52,7 @@ func TestAbsentNodeFindsPeersWithNewKeys(t *testing.T) {
 
 	app := c.app("moves")
 	c.count(app, 1)
-	if e := (plumbing.ControlPlane{Client: app}).History(c.ctx); e.Config.Group != 1 || len(e.Chain) < 6 || uint64(len(e.Chain)) != e.Config.Epoch {
+	if e := app.ControlPlane().History(c.ctx); e.Config.Group != 1 || len(e.Chain) < 6 || uint64(len(e.Chain)) != e.Config.Epoch {
 		t.Errorf("a new client has %d closings of group %d in epoch %d", len(e.Chain), e.Config.Group, e.Config.Epoch)
 	}
 }

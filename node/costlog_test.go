@@ -15,7 +15,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
@@ -59,7 +58,7 @@ func TestScansAreLoggedAsCostly(t *testing.T) {
 	_, _, err = table.Range(t.Context(), kv.Range{Interval: kv.Prefix([]byte("k\n")), NoCount: true})
 	noError(t, err)
 	want := regexp.MustCompile(fmt.Sprintf(`group=0 keyspace=shop table=orders client=\S+ client_key=%.16s operation=get key=k\\n range_end=k\\v cost=\d+ omitted_since_last=0`,
-		plumbing.ControlPlane{Client: c}.Key()))
+		c.ControlPlane().Key()))
 	lines := costly()
 	if !want.MatchString(lines) || strings.Contains(lines, "secret") {
 		t.Errorf("these lines do not match %s:\n%s", want, lines)
@@ -117,7 +116,7 @@ func TestLatencyIsReportedByGroup(t *testing.T) {
 	}
 	cluster := testcluster.Start(t, g, node.Options{})
 	c := testcluster.Connect(t, cluster.Options)
-	plane := plumbing.ControlPlane{Client: c}
+	plane := c.ControlPlane()
 	// The keyspace "b" is in group 0, and "a" in group 1.
 	for used, keyspace := range []string{"b", "a"} {
 		_, _, err := c.Keyspace(keyspace).Put(t.Context(), kv.Put{Key: []byte("k")})

@@ -21,7 +21,6 @@ import (
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 )
@@ -185,7 +184,7 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options, 
 		cancel()
 		switch {
 		case slices.Contains(c.Config().Members, wanted.Public()) && !f.HasDirectory():
-			return files.WriteEpochs(f.Path, plumbing.Closings(c))
+			return files.WriteEpochs(f.Path, c.ControlPlane().Closings())
 		case errors.Is(err, ErrReplaced) || err != nil && f.retired(ctx, wanted.Public(), o):
 			return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
 		}
@@ -234,8 +233,8 @@ func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) e
 		conf, err := placement.Decode(x.Next)
 		return err == nil && slices.Contains(conf.Keys(), auth.NewSigner(key).Public())
 	}
-	if err := c.Await(ctx, func(*placement.Configuration) bool {
-		chain = plumbing.Closings(c)
+	if err := c.ControlPlane().Await(ctx, func(*placement.Configuration) bool {
+		chain = c.ControlPlane().Closings()
 		return slices.ContainsFunc(chain, in)
 	}); err != nil {
 		return err

@@ -185,11 +185,11 @@ func TestReplaceNode(t *testing.T) {
 	joined := make(chan error, 1)
 	go func() { joined <- Join(ctx, Options{Dir: fresh}) }()
 	change := c.app(string(pbft.ClusterKeyspace))
-	next := change.Members().Replace(1, placement.Node{Key: auth.NewSigner(key).Public(), Address: address, Zone: "new"})
-	if err := change.Change(ctx, next, auth.NewSigner(newKey(t)), nil); err == nil {
+	next := change.ControlPlane().Members().Replace(1, placement.Node{Key: auth.NewSigner(key).Public(), Address: address, Zone: "new"})
+	if err := change.ControlPlane().Change(ctx, next, auth.NewSigner(newKey(t)), nil); err == nil {
 		t.Fatal("a stranger changed the members")
 	}
-	if err := change.Change(ctx, next, auth.NewSigner(operator), nil); err != nil {
+	if err := change.ControlPlane().Change(ctx, next, auth.NewSigner(operator), nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-joined; err != nil {
@@ -241,9 +241,9 @@ func TestReplacedBeforeItRan(t *testing.T) {
 	}
 	change := c.app(string(pbft.ClusterKeyspace))
 	for _, k := range []ed25519.PrivateKey{key, newKey(t)} {
-		m := change.Members()
+		m := change.ControlPlane().Members()
 		next := m.Replace(1, placement.Node{Key: auth.NewSigner(k).Public(), Address: m.Nodes[1].Address})
-		if err := change.Change(ctx, next, auth.NewSigner(operator), nil); err != nil {
+		if err := change.ControlPlane().Change(ctx, next, auth.NewSigner(operator), nil); err != nil {
 			t.Fatal(err)
 		}
 	}

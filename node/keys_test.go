@@ -68,10 +68,10 @@ func TestLiarOfAFarEpoch(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := c.app(string(pbft.ClusterKeyspace))
-	m := a.Members()
+	m := a.ControlPlane().Members()
 	n := m.Nodes[0]
 	n.Zone = "elsewhere"
-	if err := a.Change(t.Context(), m.Replace(0, n), auth.NewSigner(operator), nil); err != nil {
+	if err := a.ControlPlane().Change(t.Context(), m.Replace(0, n), auth.NewSigner(operator), nil); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := writer.Put(t.Context(), kv.Put{Key: []byte("k"), Value: []byte("1")}); err != nil {

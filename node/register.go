@@ -127,14 +127,14 @@ func (f *folder) someAddresses(o Options) (addresses []string) {
 func (f *folder) rotate(ctx context.Context, c *client.Client, next auth.Signer) error {
 	old := auth.NewSigner(f.Key)
 	if !f.HasDirectory() {
-		m := c.Members()
+		m := c.ControlPlane().Members()
 		seat := slices.Index(m.Keys(), old.Public())
 		if seat < 0 {
 			return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
 		}
 		member := m.Nodes[seat]
 		member.Key = next.Public()
-		return c.Change(ctx, m.Replace(seat, member), old, next)
+		return c.ControlPlane().Change(ctx, m.Replace(seat, member), old, next)
 	}
 	raw, err := c.Do(ctx, control.EncodeOp(0, &control.Renew{Renewal: directory.NewRenewal(c.Config().Cluster, old, next)}))
 	var result control.Result

@@ -16,7 +16,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -41,10 +40,10 @@ func newOperatedCluster(t *testing.T, nodes, version int) operatedCluster {
 // changeLast edits the last member of group 0.
 func (c operatedCluster) changeLast(app *client.Client, edit func(*placement.Node)) {
 	c.t.Helper()
-	m := app.Members()
+	m := app.ControlPlane().Members()
 	last := m.Nodes[3]
 	edit(&last)
-	noError(c.t, app.Change(c.ctx, m.Replace(3, last), c.operator, nil))
+	noError(c.t, app.ControlPlane().Change(c.ctx, m.Replace(3, last), c.operator, nil))
 }
 
 func TestReplacedKeyDoesNotReturnUnderProtocol1(t *testing.T) {
@@ -58,7 +57,7 @@ func TestReplacedKeyDoesNotReturnUnderProtocol1(t *testing.T) {
 	o := Options{Dir: c.dirs[3], Log: slog.New(slog.DiscardHandler)}
 	f, err := openFolder(o.Dir)
 	noError(t, err)
-	f.Epochs = plumbing.Closings(app)
+	f.Epochs = app.ControlPlane().Closings()
 	if err := f.await(c.ctx, replaced, o); !errors.Is(err, ErrReplaced) {
 		t.Errorf("a newcomer that was replaced before it started: %v", err)
 	}

@@ -33,7 +33,7 @@ func TestCopyDoesNotEvictTheOriginal(t *testing.T) {
 	}
 	c.stop(3)
 	c.write(a, "k", "with the original's vote")
-	if epoch := a.Members().Epoch; epoch != 0 {
+	if epoch := a.ControlPlane().Members().Epoch; epoch != 0 {
 		t.Errorf("the members changed: epoch %d", epoch)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
 func (f *folder) confirmedAt() time.Time {
@@ -64,7 +63,7 @@ func confirm(ctx context.Context, o Options, asked time.Time, timeout time.Durat
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if _, err := (plumbing.ControlPlane{Client: c}).Read(ctx, control.EncodeOp(0, &control.Version{})); err != nil {
+	if _, err := c.ControlPlane().Read(ctx, control.EncodeOp(0, &control.Version{})); err != nil {
 		return err
 	}
 	saved := f.Directory.Epoch.Config

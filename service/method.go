@@ -8,7 +8,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
-	"github.com/tagma-db/tagma/internal/base/queryctx"
 	"github.com/tagma-db/tagma/service/internal/typed"
 )
 
@@ -101,7 +100,7 @@ func (q Query[Req, Res]) Call(ctx context.Context, c *client.Client, request Req
 	if err != nil {
 		return result, err
 	}
-	return q.answer(c.Read(queryctx.With(ctx), op.encode()))
+	return q.answer(c.ControlPlane().ReadQuery(ctx, op.encode()))
 }
 
 // CallWithPosition is Call that also returns the keyspace's position. The result reflects exactly the

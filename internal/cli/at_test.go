@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
@@ -161,7 +160,7 @@ func TestOwnHistoryOfATable(t *testing.T) {
 
 	table, err := c.client.Table(ctx, "t")
 	c.must(err)
-	c.must(plumbing.Tables.HoldHistory(ctx, table, 24*time.Hour))
+	c.must(table.ControlPlane().HoldHistory(ctx, 24*time.Hour))
 	c.expectHistory("t", "24h, for its stream")
 
 	backup := filepath.Join(t.TempDir(), "backup")
@@ -182,7 +181,7 @@ func TestOnlyKeepZeroTrimsAStream(t *testing.T) {
 	c.ok("", "table", "create", "t", "--shards", "1")
 	table, err := c.client.Table(ctx, "t")
 	c.must(err)
-	c.must(plumbing.Tables.HoldHistory(ctx, table, 24*time.Hour))
+	c.must(table.ControlPlane().HoldHistory(ctx, 24*time.Hour))
 	for _, value := range []string{"1", "2", "3"} {
 		c.ok("", "put", "k", value, "--table", "t")
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -61,7 +60,7 @@ func (a *app) compactKeyspace(ctx context.Context, c *client.Client, x compactio
 	var result kv.Result
 	var err error
 	if x.current {
-		x.revision, err = plumbing.ControlPlane{Client: c}.CompactAll(ctx)
+		x.revision, err = c.ControlPlane().CompactAll(ctx)
 		result.Revision = x.revision
 	} else {
 		result, err = c.Execute(ctx, kv.Compact{Revision: x.revision})

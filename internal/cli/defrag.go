@@ -8,7 +8,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
 type jsonDefrag struct {
@@ -66,7 +65,7 @@ and compacted to such a revision, which is its current one, defrag compacts past
 }
 
 func (a *app) defragment(ctx context.Context, c *client.Client) (client.Usage, []control.UnfinishedDefrag, error) {
-	plane := plumbing.ControlPlane{Client: c}
+	plane := c.ControlPlane()
 	if a.table != "" {
 		t, err := c.Table(ctx, string(a.table))
 		if err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/txnparts"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -47,7 +46,7 @@ func (f itemFinder) schemaOf(ctx context.Context, s store) (*schema.Table, error
 		}
 		return dynamoitems.SchemaOf(ctx, t)
 	}
-	if f.patience == 0 || plumbing.Tables.IsOrdered(t) || f.keyspace == dynamo.DefaultKeyspace {
+	if f.patience == 0 || t.ControlPlane().IsOrdered() || f.keyspace == dynamo.DefaultKeyspace {
 		return read(ctx)
 	}
 	brief, cancel := context.WithTimeout(ctx, f.patience)

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -89,7 +88,7 @@ func TestCompactionPassesADeleteThatIsStillPending(t *testing.T) {
 	}
 	_, deletedAt, err := store.Delete(t.Context(), kv.DeleteRange{Interval: kv.Prefix([]byte("k"))})
 	c.must(err)
-	compacted, err := plumbing.ControlPlane{Client: store}.CompactAll(t.Context())
+	compacted, err := store.ControlPlane().CompactAll(t.Context())
 	if c.must(err); compacted != deletedAt+1 {
 		t.Errorf("after a delete at revision %d, the history is compacted to %d", deletedAt, compacted)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -148,7 +147,7 @@ Ctrl-C. With --listen it prints the current leader and each change of leader.`,
 						err = a.printer(c.Config().Cluster).answer(kv.RangeReply{KVs: []kv.KV{pair}, Count: 1}, revision)
 					}
 					if err == nil {
-						_, err = plumbing.Beyond(cmd.Context(), c, revision)
+						_, err = c.AwaitVersion(cmd.Context(), uint64(revision))
 					}
 					if cmd.Context().Err() != nil {
 						return nil

@@ -81,7 +81,7 @@ func parseNodeIDs(given []string) (ids []int, err error) {
 }
 
 func (a *app) listNodes(ctx context.Context, v clusterView, _ []string) error {
-	nodes, epoch := health.AskSizes(ctx, v.conn, v.Snapshot, a.timeout).Nodes(v.Snapshot), max(v.Groups[0].Seats.Members.Epoch, v.conn.Group(0).Members().Epoch)
+	nodes, epoch := health.AskSizes(ctx, v.conn, v.Snapshot, a.timeout).Nodes(v.Snapshot), max(v.Groups[0].Seats.Members.Epoch, v.conn.Group(0).ControlPlane().Members().Epoch)
 	var text listing
 	text.line("epoch %d\nNODE\tADDRESS\tZONE\tKEY\tORGANISATION\tSTATE\tGROUPS\tSHARE\tCAPACITY\tDISK\tBYTES\tLOAD", epoch)
 	for _, n := range nodes {

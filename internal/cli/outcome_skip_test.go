@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
@@ -22,7 +21,7 @@ func TestErrorAfterASkipHasAnUnknownOutcome(t *testing.T) {
 		return table.Compact(ctx, 0)
 	}
 	defragment := func(ctx context.Context, c *client.Client) error {
-		_, err := plumbing.ControlPlane{Client: c}.Defragment(ctx)
+		_, err := c.ControlPlane().Defragment(ctx)
 		return err
 	}
 	for setup, call := range map[string]func(context.Context, *client.Client) error{withEmptiedTable: compactTable, withTombstoneAtQuota: defragment} {

@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/base/wire"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -190,7 +189,7 @@ func putCommand(keyspace, key string) string {
 func (a *app) listRestoredTable(ctx context.Context, cmd *cobra.Command, name string) {
 	index := a.keyspace + catalog.IndexSuffix
 	err := a.with(func(c *client.Client) error {
-		return plumbing.Tables.CorrectIndex(ctx, c, name)
+		return c.ControlPlane().CorrectIndex(ctx, name)
 	})
 	if err != nil {
 		a.warn(cmd, fmt.Sprintf("the table works, but `tagma table ls` may not list it (%s); with a client's key, run: %s", oneLine(err.Error()), putCommand(index, name)))

@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -58,7 +57,7 @@ that is restored while it runs, and refuses a DynamoDB table that has deletion p
 
 // deleteTable deletes the table that it has opened first, and so spares one that is restored meanwhile.
 func (a *app) deleteTable(cmd *cobra.Command, c *client.Client, name string) error {
-	ctx, plane := cmd.Context(), plumbing.ControlPlane{Client: c}
+	ctx, plane := cmd.Context(), c.ControlPlane()
 	t, err := c.Table(ctx, name)
 	if errors.Is(err, client.ErrNoTable) {
 		return plane.RollBackCreation(ctx, name)

@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -113,7 +112,7 @@ func (a *app) tableCompactCmd() *cobra.Command {
 			return a.setHistory(cmd.Context(), t, given[0], history.period)
 		}
 		if yes && keep == 0 {
-			err = plumbing.Tables.TrimStream(cmd.Context(), t)
+			err = t.ControlPlane().TrimStream(cmd.Context())
 		} else {
 			err = t.Compact(cmd.Context(), int64(keep))
 		}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -146,7 +145,7 @@ func explainTableWatchEnd(ctx context.Context, t *client.Table, err error) error
 		return explainCursor(err, next)
 	}
 	cause, _ := advice.Split(err)
-	if oldest, unknown := plumbing.Tables.OldestCursor(ctx, t); unknown == nil { // a failure only shortens the text
+	if oldest, unknown := t.ControlPlane().OldestCursor(ctx); unknown == nil { // a failure only shortens the text
 		cause += "; its history begins at cursor " + oldest
 	}
 	return advice.Wrap(err, next, "%s", cause)

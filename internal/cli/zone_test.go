@@ -28,7 +28,7 @@ func TestPrimaryMovesToThePreferredZone(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		for _, p := range c.Probe(ctx) {
-			if r := p.Report; r == nil || !r.Active || c.Members().Nodes[c.Config().Primary(r.View)].Zone != "c" {
+			if r := p.Report; r == nil || !r.Active || c.ControlPlane().Members().Nodes[c.Config().Primary(r.View)].Zone != "c" {
 				return fmt.Errorf("replica %d reports %+v", p.ID, r)
 			}
 		}

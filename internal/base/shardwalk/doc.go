@@ -11,5 +11,5 @@
 //
 // For example, a walk is at key "m" of shard 3, which then splits. It reads 3/0 from "m" on, then all of 3/1, and then shard 4.
 //
-// This package has the positions, and plumbing.Tables.Walk reads from them.
+// This package has the positions, and client.TableControl.Walk reads from them.
 package shardwalk

@@ -74,7 +74,7 @@ func TestClientsFollowMoves(t *testing.T) {
 	writers.Wait()
 	wantCount(t, direct, count.Load())
 	wantCount(t, relayed, count.Load())
-	if ids := direct.NodeIDs(); !slices.Equal(ids, []int{4, 5, 6, 7}) || len(direct.Suspects()) > 0 {
+	if ids := direct.ControlPlane().NodeIDs(); !slices.Equal(ids, []int{4, 5, 6, 7}) || len(direct.Suspects()) > 0 {
 		t.Errorf("the owner has nodes %v; suspects %v", ids, direct.Suspects())
 	}
 	c.move(name, 0) // only the watches are open now
@@ -151,7 +151,7 @@ func TestReadOnlyDirectoryAfterAllKeysRotated(t *testing.T) {
 			late := c.open(client.Options{Dir: dir})
 			check(t, increment(t.Context(), late))
 			wantCount(t, late, 5)
-			check(t, late.Await(deadline(t), func(m *placement.Configuration) bool { return m.Epoch == 4 }))
+			check(t, late.ControlPlane().Await(deadline(t), func(m *placement.Configuration) bool { return m.Epoch == 4 }))
 		})
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
@@ -76,7 +75,7 @@ func (g *gateway) askStreams(code, operation, format string, args ...any) (a str
 // createStreamed is create for a table that has a stream from the start.
 func (g *gateway) createStreamed(shards int, view string) consumer {
 	g.Helper()
-	_, err := plumbing.Tables.CreateOrdered(g.Context(), g.client, "items", shards)
+	_, err := g.client.ControlPlane().CreateOrdered(g.Context(), "items", shards)
 	g.must(err)
 	g.defineStreamed("items", view)
 	return g.latestStream()

@@ -23,7 +23,6 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -232,7 +231,7 @@ const colourIndex = `{"IndexName": "colours", "KeySchema": [{"AttributeName": "c
 // create makes the table "items" with some shards. Its key is the string "id".
 func (g *gateway) create(shards int, indexed bool) {
 	g.Helper()
-	_, err := plumbing.Tables.CreateOrdered(g.Context(), g.client, "items", shards)
+	_, err := g.client.ControlPlane().CreateOrdered(g.Context(), "items", shards)
 	g.must(err)
 	g.define(indexed)
 }

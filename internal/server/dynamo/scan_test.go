@@ -19,7 +19,6 @@ import (
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
@@ -79,7 +78,7 @@ func scanInTurns(gateways []*gateway, segments int, parameters string) (ids []st
 func walkInTurns(ctx context.Context, tables []*client.Table, prefix string) (int, error) {
 	seen := map[string]bool{}
 	for at, page, failures := new(shardwalk.Position), 0, 0; at != nil; page++ {
-		rows, next, err := plumbing.Tables.Walk(ctx, tables[page%len(tables)], kv.Range{Interval: schema.Items, Limit: 17}, *at)
+		rows, next, err := tables[page%len(tables)].ControlPlane().Walk(ctx, kv.Range{Interval: schema.Items, Limit: 17}, *at)
 		if err != nil {
 			if failures++; failures > 10 {
 				return 0, err

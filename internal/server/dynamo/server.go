@@ -23,7 +23,6 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/sigv4"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
 const (
@@ -38,7 +37,7 @@ const (
 // Credentials returns the access key ID and the secret access key that stand for a client's key. The ID is the
 // first half of the public key. Neither depends on the keyspace of c or of the tables.
 func Credentials(c *client.Client) (id, secret string) {
-	key, derived := plumbing.ControlPlane{Client: c}.Key(), c.Keyspace(DefaultKeyspace).Secret("dynamodb")
+	key, derived := c.ControlPlane().Key(), c.Keyspace(DefaultKeyspace).Secret("dynamodb")
 	return hex.EncodeToString(key[:len(key)/2]), hex.EncodeToString(derived[:])
 }
 

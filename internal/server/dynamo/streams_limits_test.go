@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -77,7 +76,7 @@ func TestHistoryIsHeldOnlyIfTheCreatorWithAStreamWins(t *testing.T) {
 	inVirtualTime(t, func(_ *testing.T, first *gateway) {
 		for range 6 {
 			w := newWorld(first.TB, first.cluster)
-			_, err := plumbing.Tables.CreateOrdered(w.Context(), w.client, "items", 1)
+			_, err := w.client.ControlPlane().CreateOrdered(w.Context(), "items", 1)
 			w.must(err)
 			var creators sync.WaitGroup
 			for _, enabled := range []bool{true, false} {

@@ -18,7 +18,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -299,7 +298,7 @@ func TestShortenedPeriodOfAStreamIsRestored(t *testing.T) {
 		g.createStreamed(2, bothImages)
 		g.maintain()
 		for range 2 { // before and after the gateway's first visit
-			g.must(plumbing.Tables.HoldHistory(g.Context(), g.table(), time.Second))
+			g.must(g.table().ControlPlane().HoldHistory(g.Context(), time.Second))
 			bubble.Advance(30 * tick)
 			g.expectHeld(24 * time.Hour)
 		}
@@ -309,12 +308,12 @@ func TestShortenedPeriodOfAStreamIsRestored(t *testing.T) {
 // compact compacts one shard of a table with a stream to its present revision.
 func (w *world) compact(keyspace string) {
 	w.Helper()
-	w.must(plumbing.Tables.HoldHistory(w.Context(), w.table(), 0))
+	w.must(w.table().ControlPlane().HoldHistory(w.Context(), 0))
 	c := w.client.Keyspace(keyspace)
 	now, err := c.Execute(w.Context(), kv.GetHistory{})
 	w.must(err)
 	w.must(c.Compact(w.Context(), now.Revision))
-	w.must(plumbing.Tables.HoldHistory(w.Context(), w.table(), store.StreamRetention))
+	w.must(w.table().ControlPlane().HoldHistory(w.Context(), store.StreamRetention))
 }
 
 func TestTrimHorizonFollowsTheCompactedRevision(t *testing.T) {

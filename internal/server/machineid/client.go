@@ -8,7 +8,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -72,19 +71,19 @@ func (r *notedRows) Set(key, value []byte) {
 
 // Ask returns the answer that f+1 members of c's group give.
 func (q Question) Ask(ctx context.Context, c *client.Client) Answer {
-	return parseAnswer(plumbing.ControlPlane{Client: c}.Query(ctx, []byte(q)))
+	return parseAnswer(c.ControlPlane().Query(ctx, []byte(q)))
 }
 
 // OfCluster returns the ID that f+1 members of c's group report, or the zero ID. Unlike
 // Group.Ask, it uses the client's own links.
 func OfCluster(ctx context.Context, c *client.Client) ID {
-	return Parse(string(plumbing.ControlPlane{Client: c}.Query(ctx, []byte(Query))))
+	return Parse(string(c.ControlPlane().Query(ctx, []byte(Query))))
 }
 
 // ServesStore reports whether c's keyspace answers a key-value read with a key-value result. A Custom
 // machine may: a wrapper can refuse the trial of Of, and pass on the calls of real clients.
 func ServesStore(ctx context.Context, c *client.Client) (bool, error) {
-	result, err := plumbing.ControlPlane{Client: c}.Read(ctx, trialCall().Op)
+	result, err := c.ControlPlane().Read(ctx, trialCall().Op)
 	if err != nil {
 		return false, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -36,7 +37,7 @@ func StartFixture(t testing.TB, f Fixture, tagma string) *testcluster.Processes 
 		flags = append(flags, "--address", fmt.Sprintf("%d=%s", id, next.Nodes[id].Address))
 	}
 	c.StartAll(tagma, flags...)
-	check(t, client.WriteEpochs(clientDir, move(t, c, genesis, cfg, next)))
+	check(t, files.WriteEpochs(clientDir, move(t, c, genesis, cfg, next)))
 	return c
 }
 
@@ -48,7 +49,7 @@ func readMembers(t testing.TB, dir string) (*client.Genesis, *message.Config, *p
 	check(t, err)
 	members, err := genesis.First()
 	check(t, err)
-	chain, err := client.ReadEpochs(dir, genesis)
+	chain, err := files.ReadEpochs(dir, genesis)
 	check(t, err)
 	for _, closing := range chain {
 		members, err = placement.Decode(closing.Next)
@@ -83,7 +84,7 @@ func move(t testing.TB, c *testcluster.Processes, genesis *client.Genesis, cfg *
 			link.Send(request.Frame().Raw())
 		}
 		for id := range next.Nodes {
-			if chain, err = client.ReadEpochs(c.NodeDir(id), genesis); err != nil || uint64(len(chain)) != next.Epoch {
+			if chain, err = files.ReadEpochs(c.NodeDir(id), genesis); err != nil || uint64(len(chain)) != next.Epoch {
 				return errors.Join(fmt.Errorf("node %d has not reached epoch %d", id, next.Epoch), err)
 			}
 		}

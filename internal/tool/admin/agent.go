@@ -87,7 +87,7 @@ func (c *Conn) submitters(ctx context.Context, s *directory.Snapshot, p *directo
 	if !c.AgentSignsRequests() || !showsResult {
 		return nil, nil
 	}
-	versions, roster := c.plane.Versions(ctx, stragglerTime), c.Roster(0)
+	versions, roster := c.plane.VersionsWithin(ctx, stragglerTime), c.Roster(0)
 	older := 0
 	for seat, v := range versions[:min(len(versions), len(roster.Members.Nodes))] {
 		if protocol.Has(v.Supported, protocol.DelegatedRequests) {

@@ -17,7 +17,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/pbft"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
 const (
@@ -32,7 +31,7 @@ var ErrNoDirectory = errors.New("the cluster runs protocol version 1, which has 
 // A call ends at its context's deadline or, if there is none, after Options.Timeout.
 type Conn struct {
 	root    *client.Client // group 0's cluster keyspace
-	plane   plumbing.ControlPlane
+	plane   client.ControlPlane
 	timeout time.Duration
 
 	// Callers make links of their own with these.
@@ -52,7 +51,7 @@ func Open(o client.Options) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{root: root, plane: plumbing.ControlPlane{Client: root}, timeout: cmp.Or(max(o.Timeout, 0), client.DefaultTimeout), policies: map[uint64]uint64{}}
+	c := &Conn{root: root, plane: root.ControlPlane(), timeout: cmp.Or(max(o.Timeout, 0), client.DefaultTimeout), policies: map[uint64]uint64{}}
 	if dir, missing := files.FindClient(o.Dir); o.Dir != "" && missing == nil {
 		c.copy, err = files.ReadDirectory(dir, root.Genesis())
 	} else {
@@ -99,7 +98,7 @@ func (c *Conn) share() *directory.Snapshot {
 			c.copy = first
 		}
 	}
-	c.copy.Epoch = c.copy.Epoch.After(0, plumbing.Closings(c.root))
+	c.copy.Epoch = c.copy.Epoch.After(0, c.root.ControlPlane().Closings())
 	c.plane.Adopt(c.copy.Snapshot, c.copy.Epoch)
 	return c.copy.Snapshot
 }
@@ -116,7 +115,7 @@ func (c *Conn) predatesDirectory(ctx context.Context) bool {
 	if protocol.Has(c.root.Genesis().Protocol, protocol.Directory) || c.share().Version > 0 {
 		return false
 	}
-	versions := c.plane.Versions(ctx, stragglerTime)
+	versions := c.plane.VersionsWithin(ctx, stragglerTime)
 	active := versions.Active()
 	if active == 0 { // fewer than f+1 have answered
 		for _, v := range versions {

@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/pbft/message"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
 // Roster is a configuration of a group, with the ID of the node in each seat.
@@ -47,9 +46,9 @@ func (r Roster) Node(seat int) int {
 // Roster returns the newest known configuration of a group, without its history.
 func (c *Conn) Roster(group uint64) Roster {
 	g := c.Group(group)
-	e := &directory.Epoch{Config: g.Config(), Members: g.Members()}
+	e := &directory.Epoch{Config: g.Config(), Members: g.ControlPlane().Members()}
 	for e.Config.Epoch != e.Members.Epoch { // the members changed between the two calls
-		e.Config, e.Members = g.Config(), g.Members()
+		e.Config, e.Members = g.Config(), g.ControlPlane().Members()
 	}
 	return c.rosterOf(e)
 }
@@ -65,7 +64,7 @@ type History func(epoch uint64) (r Roster, known bool)
 
 // History fetches and verifies the configurations of a live group.
 func (c *Conn) History(ctx context.Context, group uint64) History {
-	now := plumbing.ControlPlane{Client: c.Group(group)}.History(ctx)
+	now := c.Group(group).ControlPlane().History(ctx)
 	return func(epoch uint64) (Roster, bool) {
 		then := now.Config.At(epoch)
 		if then == nil || then.Epoch != epoch {
@@ -110,11 +109,11 @@ func (c *Conn) Evidence(ctx context.Context, g *directory.Group, probes []client
 	if !slices.ContainsFunc(probes, func(p client.Probe) bool { return p.Report != nil && len(p.Report.Held) > 0 }) {
 		return nil, r
 	}
-	plane := plumbing.ControlPlane{Client: c.Group(g.ID)}
+	plane := c.Group(g.ID).ControlPlane()
 	if e := plane.History(ctx); e.Config.Epoch == r.Config.Epoch {
 		r.Epoch = e
 	}
-	return plane.Evidence(ctx, r.Config, probes), r
+	return plane.EvidenceWith(ctx, r.Config, probes), r
 }
 
 const (

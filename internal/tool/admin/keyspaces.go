@@ -9,14 +9,13 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
 func (c *Conn) listPage(ctx context.Context, group uint64, q *control.ListKeyspaces) (control.KeyspacePage, error) {
 	if c.predatesDirectory(ctx) {
 		return control.KeyspacePage{}, noDirectory()
 	}
-	raw, err := plumbing.ControlPlane{Client: c.Group(group)}.Read(ctx, control.EncodeOp(group, q))
+	raw, err := c.Group(group).ControlPlane().Read(ctx, control.EncodeOp(group, q))
 	if err != nil {
 		return control.KeyspacePage{}, err
 	}

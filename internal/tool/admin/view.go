@@ -37,7 +37,7 @@ func (c *Conn) View(ctx context.Context) (_ *directory.Snapshot, warning string,
 	s := *c.share()
 	if s.Version == 0 {
 		root := *s.Groups[0]
-		root.Seats.Members = c.root.Members()
+		root.Seats.Members = c.root.ControlPlane().Members()
 		s.Groups, s.Nodes = append([]*directory.Group{&root}, s.Groups[1:]...), slices.Clone(s.Nodes)
 		for id, member := range root.Seats.Members.Nodes[:min(len(root.Seats.Nodes), len(root.Seats.Members.Nodes))] {
 			n := *s.Nodes[id]

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shell"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -35,7 +34,7 @@ func findOpenTables(ctx context.Context, src Source, listed []health.Keyspace) [
 		x, c := OpenTables{Keyspace: keyspace}, src.Client.Keyspace(keyspace)
 		result, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
 		if status, _ := result.Reply.(kv.AccessReply); status.Enabled {
-			x.Tables, err = plumbing.Tables.OpenTables(ctx, c)
+			x.Tables, err = c.ControlPlane().OpenTables(ctx)
 		} else if errors.Is(err, client.ErrDenied) { // a confined key examines only its own keyspaces
 			return x
 		}

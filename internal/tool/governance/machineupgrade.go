@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -37,7 +36,7 @@ func (u *Upgrade) runMachine(ctx context.Context, report *UpgradeReport, byNode 
 		return nil, advice.Refuse("run `tagma upgrade --yes` first",
 			"versions of the machine need protocol version %d, and the cluster runs version %d", protocol.MachineVersions.Since(), report.Protocol)
 	}
-	order, err := plumbing.ControlPlane{}.CheckMachineUpgrade(byNode, max(u.Before.Protocol(), report.Protocol), u.Machine)
+	order, err := client.ControlPlane{}.CheckMachineUpgrade(byNode, max(u.Before.Protocol(), report.Protocol), u.Machine)
 	if err != nil {
 		return nil, err
 	}

@@ -113,7 +113,7 @@ func (c *Change) clusterMachine(ctx context.Context) (machineid.ID, error) {
 func requireActiveVersion(ctx context.Context, c *client.Client, dir string) error {
 	ctx, cancel := sshagent.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	versions := c.Versions(ctx)
+	versions := c.ControlPlane().Versions(ctx)
 	fingerprint, agreed := versions.Fingerprint(versions.Active())
 	if !agreed {
 		return nil
@@ -150,7 +150,7 @@ func Pardon(s *directory.Snapshot, id int, with directory.Identity, cause string
 // epoch. That epoch does not advance when a node outside group 0 is replaced, so names that
 // are taken are skipped.
 func (c *Change) ReplacementDir(id int) string {
-	for epoch := c.conn.Group(0).Members().Epoch + 1; ; epoch++ {
+	for epoch := c.conn.Group(0).ControlPlane().Members().Epoch + 1; ; epoch++ {
 		if name := fmt.Sprintf("%s-%d", founding.NodeDir(id), epoch); !files.Exists(c.options.Keys.Dir, name) {
 			return filepath.Join(c.options.Keys.Dir, name)
 		}
@@ -171,7 +171,7 @@ func (c *Change) replaceDirectly(ctx context.Context, x *directory.ReplaceNode) 
 	}
 	changing, cancel := sshagent.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()
-	err = c.conn.Group(0).Change(changing, c.Before.Groups[0].Seats.Members.Replace(x.ID, x.With.Node), signer, nil)
+	err = c.conn.Group(0).ControlPlane().Change(changing, c.Before.Groups[0].Seats.Members.Replace(x.ID, x.With.Node), signer, nil)
 	if err != nil && !client.Unknown(err) && !errors.Is(err, client.ErrDenied) {
 		// The change proves itself, so a replica may have submitted it first. Only the members can tell.
 		outcome.Note(ctx, outcome.Possible)
@@ -201,7 +201,7 @@ func (c *Change) awaitReplacement(ctx context.Context, x *directory.ReplaceNode)
 			return notSubmitted(c.Report.Dirs, err)
 		}
 	}
-	c.Report.Replacement = &Replacement{c.conn.Group(0).Members().Epoch, x.ID, cmp.Or(c.Report.Dirs...), x.With.Address}
+	c.Report.Replacement = &Replacement{c.conn.Group(0).ControlPlane().Members().Epoch, x.ID, cmp.Or(c.Report.Dirs...), x.With.Address}
 	if c.Before.Node(x.ID).Key != x.With.Key {
 		c.announce(fmt.Sprintf("epoch %d: node %d at %s is replaced", c.Report.Epoch, x.ID, x.With.Address))
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/machine"
@@ -83,7 +82,7 @@ type UpgradeNode struct {
 // surveyVersions asks the members of all groups, and also returns their answers by node.
 func surveyVersions(ctx context.Context, conn *admin.Conn, v *directory.Snapshot) (*UpgradeReport, map[int]client.MemberVersion) {
 	groups, byNode := v.LiveGroups(), map[int]client.MemberVersion{}
-	answers := health.EachGroup(groups, func(g *directory.Group) client.Versions { return conn.Group(g.ID).Versions(ctx) })
+	answers := health.EachGroup(groups, func(g *directory.Group) client.Versions { return conn.Group(g.ID).ControlPlane().Versions(ctx) })
 	report := &UpgradeReport{Format: 1, Supported: client.NewestProtocol()}
 	for i, versions := range answers {
 		if active := versions.Active(); active != 0 {
@@ -139,7 +138,7 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 	case target <= report.Protocol:
 		return report.concluding("there is nothing to enable"), nil
 	}
-	plane := plumbing.ControlPlane{Client: u.conn.Group(0)}
+	plane := u.conn.Group(0).ControlPlane()
 	order, err := plane.CheckUpgrade(byNode, target)
 	report.Notes = upgradeNotes(report.Protocol, target)
 	switch next := "tagma upgrade --yes"; {

@@ -70,7 +70,7 @@ func incomplete(ctx context.Context, next, remaining string) error {
 
 // awaitMember waits until a group has certified a configuration with a member.
 func awaitMember(ctx context.Context, c *admin.Conn, group uint64, member placement.Node) error {
-	if c.Group(group).Await(ctx, func(m *placement.Configuration) bool { return slices.Contains(m.Nodes, member) }) != nil {
+	if c.Group(group).ControlPlane().Await(ctx, func(m *placement.Configuration) bool { return slices.Contains(m.Nodes, member) }) != nil {
 		return incomplete(ctx, followStatus, fmt.Sprintf("group %d has not changed its members yet", group))
 	}
 	return nil

@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -88,7 +87,7 @@ func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, r
 	askVersions := func(limit time.Duration) client.Versions {
 		asking, cancel := sshagent.WithTimeout(ctx, limit)
 		defer cancel()
-		return c.Versions(asking)
+		return c.ControlPlane().Versions(asking)
 	}
 	brief := awaitLinks(ctx, c, timeout)
 	roster := conn.Roster(row.ID)
@@ -131,7 +130,7 @@ func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, r
 func awaitLinks(ctx context.Context, c *client.Client, timeout time.Duration) (brief time.Duration) {
 	ctx, cancel := sshagent.WithTimeout(ctx, timeout)
 	defer cancel()
-	return min(timeout, time.Second+plumbing.ControlPlane{Client: c}.AwaitLinks(ctx))
+	return min(timeout, time.Second+c.ControlPlane().AwaitLinks(ctx))
 }
 
 // examine has every replica order an operation that changes nothing and never reaches

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -79,7 +78,7 @@ func (w *planner) addShard(ctx context.Context, shard *client.Client) error {
 	changed := newChangedKeys(b, w.scratchDir)
 	defer changed.close()
 	op := kv.Changes{From: kv.Position{Revision: b.from + 1}, To: b.now, PrevKV: true}
-	err = plumbing.Tables.ChangePages(ctx, shard, op, h.keys(), func(events []kv.Event) error {
+	err = shard.ControlPlane().ChangePages(ctx, op, h.keys(), func(events []kv.Event) error {
 		for i := range events {
 			if err := changed.add(&events[i]); err != nil {
 				return err

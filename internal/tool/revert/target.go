@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -136,7 +135,7 @@ func (t *Target) eachShard(ctx context.Context, keys kv.Interval, read func(*cli
 	}
 	var restored atomic.Bool
 	turns := make(chan struct{}, shardsAtOnce)
-	return plumbing.Tables.Leaves(ctx, t.table, plumbing.Tables.PlaceOf(t.table, keys), func() { restored.Store(true) }, func(_ shard.Place, c *client.Client) error {
+	return t.table.ControlPlane().Leaves(ctx, t.table.ControlPlane().PlaceOf(keys), func() { restored.Store(true) }, func(_ shard.Place, c *client.Client) error {
 		turns <- struct{}{}
 		defer func() { <-turns }()
 		if restored.Load() { // the walk has started again, and read cannot take back what it has done

@@ -40,8 +40,8 @@ func Dial(o client.Options) (c *Cluster, err error) {
 // Machine asks group 0 which machine it runs. Without an answer, a restore infers it from the rows.
 func (c *Cluster) Machine(ctx context.Context) machineid.ID {
 	root := c.Conn.Group(0)
-	g := machineid.Group{Config: root.Config(), Members: root.Members(), Identity: c.Identity, Addresses: map[int]string{}}
-	for seat, id := range root.NodeIDs() {
+	g := machineid.Group{Config: root.Config(), Members: root.ControlPlane().Members(), Identity: c.Identity, Addresses: map[int]string{}}
+	for seat, id := range root.ControlPlane().NodeIDs() {
 		g.Addresses[seat] = c.addresses[id]
 	}
 	ctx, cancel := sshagent.WithTimeout(ctx, c.Timeout)

@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -51,7 +50,7 @@ func (s *Store) Create(ctx context.Context, definition *schema.Table) error {
 				return nil
 			}
 		case errors.Is(err, client.ErrNoTable):
-			_, err = plumbing.Tables.CreateOrdered(ctx, s.client, stored, 0)
+			_, err = s.client.ControlPlane().CreateOrdered(ctx, stored, 0)
 			if errors.Is(err, client.ErrOpenTable) {
 				return apierr.New(apierr.AccessDenied, "Keyspace %q has authentication, which a DynamoDB table cannot have. "+
 					"Serve DynamoDB's API from a keyspace without it.", s.keyspace)
@@ -74,7 +73,7 @@ func (s *Store) publish(ctx context.Context, rows *client.Table, definition *sch
 	}
 	definition.Version = rand.Text()
 	definition.Format, definition.Salt = schema.Format, ""
-	if plumbing.Tables.IsOrdered(rows) {
+	if rows.ControlPlane().IsOrdered() {
 		definition.Format, definition.Salt = schema.TaggedFormat, rows.ID() // the same even if a restore undoes this schema
 	}
 	if err := startWithTable(ctx, rows, definition); err != nil {
@@ -180,7 +179,7 @@ func (s *Store) finishDeletion(ctx context.Context, t *Table) error {
 func (s *Store) drop(ctx context.Context, t *Table) error {
 	s.forget(t.stored, client.ErrNoTable)
 	s.Pause(InDrop)
-	return plumbing.ControlPlane{Client: s.client}.DropTable(ctx, t.rows, schema.Row)
+	return s.client.ControlPlane().DropTable(ctx, t.rows, schema.Row)
 }
 
 // listed returns the names of the keyspace's Tagma tables, and of some whose creation has failed, in ascending order.
@@ -209,13 +208,13 @@ func (s *Store) correctIndex(ctx context.Context, plain map[string]bool, caches 
 	wrong := map[string]bool{}
 	for _, cache := range caches {
 		for _, stored := range cache.known() {
-			if t := cache.cached(stored); t != nil && plain[stored] && plumbing.Tables.IsOrdered(t.rows) {
+			if t := cache.cached(stored); t != nil && plain[stored] && t.rows.ControlPlane().IsOrdered() {
 				wrong[stored] = true
 			}
 		}
 	}
 	for stored := range wrong {
-		_ = plumbing.Tables.CorrectIndex(ctx, s.client, stored) // a key that may not write leaves it to others
+		_ = s.client.ControlPlane().CorrectIndex(ctx, stored) // a key that may not write leaves it to others
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/readfault"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -64,7 +63,7 @@ func (d *doubt) must(err error) {
 }
 
 func (d *doubt) create(shards int) {
-	_, err := plumbing.Tables.CreateOrdered(d.Context(), d.healthy.client, "items", shards)
+	_, err := d.healthy.client.ControlPlane().CreateOrdered(d.Context(), "items", shards)
 	d.must(err)
 	d.must(d.healthy.Create(d.Context(), definition()))
 	d.table, err = d.healthy.open(d.Context(), "items")

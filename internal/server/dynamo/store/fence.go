@@ -8,7 +8,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -49,8 +48,8 @@ func (h *handle) fenceFor(row []byte) *fence {
 
 // fenceKey chooses the fence for a row and its shard. All gateways choose the same.
 func (h *handle) fenceKey(row []byte, shard int) []byte {
-	if plumbing.Tables.IsOrdered(h.rows) {
-		return schema.FenceAt(plumbing.Tables.FirstNumber(h.rows, row))
+	if h.rows.ControlPlane().IsOrdered() {
+		return schema.FenceAt(h.rows.ControlPlane().FirstNumber(row))
 	}
 	n := 0
 	for n < maxFenceSearch && h.rows.ShardOf(schema.Fence(n)) != shard {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/memory"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -101,7 +100,7 @@ func readWave(ctx context.Context, refs []Ref, maxAge time.Duration, held *memor
 	var arrived int
 	var refusal error
 	_ = each(len(refs), len(refs), func(i int) error { // each row has its own error
-		pair, at, err := plumbing.Tables.GetSince(ctx, refs[i].Table.rows, refs[i].Row, maxAge)
+		pair, at, err := refs[i].Table.rows.ControlPlane().GetSince(ctx, refs[i].Row, maxAge)
 		mu.Lock()
 		defer mu.Unlock()
 		if err == nil {

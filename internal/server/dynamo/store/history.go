@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -89,7 +88,7 @@ func (t *Table) Roots() int { return t.rows.Layout().Shards }
 // ReadFirstLeaf sends a read to the shard that now holds the first keys of a place, and returns where that is.
 // If a restore has undone splits, or the table never had them, it is an ancestor of the place. The root must exist.
 func (t *Table) ReadFirstLeaf(ctx context.Context, p shard.Place, op kv.Op) (shard.Place, kv.Result, error) {
-	leaf, result, err := plumbing.Tables.ReadAt(ctx, t.rows, shard.Point{Root: p.Root, Bits: p.Prefix}, op)
+	leaf, result, err := t.rows.ControlPlane().ReadAt(ctx, shard.Point{Root: p.Root, Bits: p.Prefix}, op)
 	return leaf, result, explainOldGroup(err)
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -158,7 +157,7 @@ func (p *pageReader) repliesAtOnce() int {
 	switch {
 	case found && bytes.HasPrefix(p.Rows.End, route):
 		return 1
-	case plumbing.Tables.IsOrdered(p.Table.rows):
+	case p.Table.rows.ControlPlane().IsOrdered():
 		return mergedReplies
 	}
 	return mergedReplies + min(len(p.Table.rows.Keyspaces()), shardsAtOnce)

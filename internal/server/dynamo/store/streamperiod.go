@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -26,7 +25,7 @@ func (s *Store) restorePeriod(ctx context.Context, t *Table) error {
 		return err
 	}
 	if isShortened(h.Stream) {
-		if err := plumbing.Tables.HoldHistory(ctx, t.rows, StreamRetention); err != nil {
+		if err := t.rows.ControlPlane().HoldHistory(ctx, StreamRetention); err != nil {
 			return err
 		}
 		s.Log.Info("raised the history of a DynamoDB table to what its stream needs", "table", t.stored, "from", h.Stream, "to", StreamRetention)

@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -157,7 +156,7 @@ func (s *Store) enableFirstStream(ctx context.Context, rows *client.Table, defin
 		return
 	}
 	first := definition.Streams[0]
-	if first.FromStart && plumbing.Tables.HoldHistory(ctx, rows, StreamRetention) == nil {
+	if first.FromStart && rows.ControlPlane().HoldHistory(ctx, StreamRetention) == nil {
 		t, err := s.alter(ctx, definition.Name, func(next *schema.Table) error {
 			if latest := next.LatestStream(); latest != nil && *latest == first {
 				latest.State = schema.StreamEnabled
@@ -221,7 +220,7 @@ func (k *task) switchStream(ctx context.Context, next *schema.Table, s *schema.S
 }
 
 func (k *task) beginStream(ctx context.Context, _ *schema.Table, s *schema.Stream) ([]kv.Op, error) {
-	if err := plumbing.Tables.HoldHistory(ctx, k.table.rows, StreamRetention); err != nil {
+	if err := k.table.rows.ControlPlane().HoldHistory(ctx, StreamRetention); err != nil {
 		return nil, explainOldGroup(err)
 	}
 	s.State = schema.StreamEnabled
@@ -271,7 +270,7 @@ func (k *task) endStream(ctx context.Context, _ *schema.Table, s *schema.Stream)
 
 // revisions returns the present ones, which include every acknowledged write.
 func (k *task) revisions(ctx context.Context) (map[shard.Place]int64, error) {
-	return plumbing.Tables.Revisions(ctx, k.table.rows, schema.Items)
+	return k.table.rows.ControlPlane().Revisions(ctx, schema.Items)
 }
 
 func putCut(row []byte, byShard map[shard.Place]int64) kv.Op {
@@ -288,13 +287,13 @@ func (k *task) removeStream(ctx context.Context, next *schema.Table, s *schema.S
 	if len(next.Streams) > 0 {
 		return writes, nil
 	}
-	if err := plumbing.Tables.HoldHistory(ctx, k.table.rows, 0); err != nil {
+	if err := k.table.rows.ControlPlane().HoldHistory(ctx, 0); err != nil {
 		return nil, err
 	}
 	// This gateway may have been paused while another has removed the stream, and enabled the next.
 	now, err := k.store.reload(ctx, k.table.handle)
 	if err == nil && now.Schema.LatestStream() != nil {
-		err = plumbing.Tables.HoldHistory(ctx, k.table.rows, StreamRetention)
+		err = k.table.rows.ControlPlane().HoldHistory(ctx, StreamRetention)
 	}
 	return writes, err
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -41,8 +40,8 @@ type directoryVersion struct {
 func (s *Store) readDirectoryVersion(ctx context.Context) directoryVersion {
 	ctx, cancel := context.WithTimeout(ctx, directoryPatience)
 	defer cancel()
-	root := plumbing.ControlPlane{Client: s.client}.Group(0)
-	raw, err := plumbing.ControlPlane{Client: root}.Read(ctx, control.EncodeOp(0, &control.Version{}))
+	root := s.client.ControlPlane().Group(0)
+	raw, err := root.ControlPlane().Read(ctx, control.EncodeOp(0, &control.Version{}))
 	var result control.Result
 	if err != nil || codec.Decode(raw, &result) != nil || result.Refusal != "" {
 		return directoryVersion{}
@@ -108,7 +107,7 @@ func (v *survey) readShards(ctx context.Context, rows *client.Table) {
 func readGenerations(ctx context.Context, rows *client.Table) (map[shard.Place]int64, error) {
 	var mu sync.Mutex
 	generations := map[shard.Place]int64{}
-	err := plumbing.Tables.Leaves(ctx, rows, nil, func() { clear(generations) }, func(leaf shard.Place, c *client.Client) error {
+	err := rows.ControlPlane().Leaves(ctx, nil, func() { clear(generations) }, func(leaf shard.Place, c *client.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		generation, err := generationOf(ctx, c)

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/shardwalk"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -158,7 +157,7 @@ func (k *task) read(ctx context.Context, op kv.Range, take func([]kv.KV) (int, e
 			}
 			return nil, err
 		}
-		rows, after, err := plumbing.Tables.Walk(ctx, k.table.rows, op, *next)
+		rows, after, err := k.table.rows.ControlPlane().Walk(ctx, op, *next)
 		if err != nil {
 			return nil, err
 		}

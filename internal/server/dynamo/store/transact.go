@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -56,7 +55,7 @@ func (s *Store) Transact(ctx context.Context, changes []Change, token *Token) ([
 		err = c.explainLoss(ctx)
 	}
 	if errors.Is(err, ErrRepeated) { // the caller takes that for this gateway's write
-		plumbing.ControlPlane{Client: s.client}.DiscardHorizons()
+		s.client.ControlPlane().DiscardHorizons()
 	}
 	return outcomes, err
 }

@@ -23,7 +23,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
@@ -184,7 +183,7 @@ func replaceByBusy(p *control.Proof) bool {
 
 // ask sends a query to one node, without the client's own checks.
 func (c *cluster) ask(app *client.Client, n route.Node, q control.Query) control.ProofStatus {
-	m, _ := plumbing.ControlPlane{Client: app}.Ask(c.ctx, n, 0, &control.GetProof{Query: q})
+	m, _ := app.ControlPlane().Ask(c.ctx, n, 0, &control.GetProof{Query: q})
 	if p, ok := m.(*control.Proof); ok {
 		return p.Status
 	}

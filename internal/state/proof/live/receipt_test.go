@@ -15,7 +15,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -62,7 +61,7 @@ func TestReceiptsAcrossMovesAndMembers(t *testing.T) {
 		if check(t, err); string(r.Reply.KVs[0].Value) != value || value == "second" && (r.Group != target.ID || r.Epoch == 0) {
 			t.Errorf("got %+v, want %s", r, value)
 		}
-		_, err = client.VerifyReceiptWith(c.Genesis, text, client.ReceiptOptions{Anchor: anchor, Epochs: plumbing.Closings(app)})
+		_, err = client.VerifyReceiptWith(c.Genesis, text, client.ReceiptOptions{Anchor: anchor, Epochs: app.ControlPlane().Closings()})
 		if len(r.Warnings) > 0 || r.DirectoryVersion == 0 || (err == nil) != (value == "second") {
 			t.Errorf("the %s receipt is %+v, and against an anchor from after the move: %v", value, r, err)
 		}

@@ -78,10 +78,10 @@ func testSignatures(c *cluster) {
 	c.expect(0, "INVALID", "proposal show refused")
 
 	c.expect(1, "signatures of 2 operators", "node replace 1")
-	members := conn.Group(0).Members()
+	members := conn.Group(0).ControlPlane().Members()
 	successor := members.Nodes[1]
 	successor.Key = c.signer("other/node-1").Public()
-	if err := conn.Group(0).Change(c.t.Context(), members.Replace(1, successor), a, nil); err == nil || !strings.Contains(err.Error(), "signatures of 2 operators") {
+	if err := conn.Group(0).ControlPlane().Change(c.t.Context(), members.Replace(1, successor), a, nil); err == nil || !strings.Contains(err.Error(), "signatures of 2 operators") {
 		c.t.Fatalf("one operator's change: %v", err)
 	}
 	c.expect(0, members.Nodes[1].Key.String(), "node ls")
