@@ -29,8 +29,9 @@ const loadHelp = `Load puts every key-value pair of a file. It detects these for
   dynamodb {"Item":...} on each line, or the output of: aws dynamodb scan
 
 Fields or columns named key64 and value64 hold base64. Any format may be
-compressed with gzip or bzip2, and be in UTF-8, UTF-16 or UTF-32; other encodings
-need --encoding. Input is streamed, and one record may have up to 8 MiB of text.
+compressed with gzip or bzip2, and be in UTF-8, or in UTF-16 with a byte order
+mark; other encodings need --encoding. Input is streamed, and one record may have
+up to 8 MiB of text.
 
 Every CSV cell is stored as text, so 007 stays 007. If the header has a space after
 each separator, unquoted cells lose their leading spaces. Empty rows are skipped.

@@ -2,6 +2,7 @@ package records
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -160,6 +161,8 @@ type Reader struct {
 // NewReader returns the records of a parser.
 func NewReader(format Format, parse ParseFunc) *Reader { return &Reader{Format: format, parser: parse} }
 
+var errWideText = fmt.Errorf("%w UTF-8, because it has zero bytes: add --encoding utf-16le or utf-16be, or convert UTF-32 with iconv", input.ErrEncoding)
+
 // Open detects the layers of r. The options must be valid.
 func Open(r io.Reader, o Options) (*Reader, error) {
 	declared, err := o.encoding()
@@ -170,6 +173,9 @@ func Open(r io.Reader, o Options) (*Reader, error) {
 		return nil, err
 	}
 	text := bufio.NewReaderSize(&stickyReader{r: input.Text(r, declared)}, maxHead)
+	if head, _ := text.Peek(2); bytes.Contains(head, []byte{0}) { // detect reports an error of reading
+		return nil, errWideText
+	}
 	format, layout, err := detect(text, o)
 	if err != nil {
 		return nil, err

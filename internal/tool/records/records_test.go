@@ -84,8 +84,7 @@ func gzipped(t testing.TB, text string) string {
 func TestLayersAreIndependent(t *testing.T) {
 	for e, flag := range map[encoding.Encoding]string{
 		unicode.UTF8: "", unicode.UTF8BOM: "", charmap.Windows1252: "cp1252",
-		unicode.UTF16(unicode.LittleEndian, unicode.UseBOM): "", unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM): "",
-		utf32.UTF32(utf32.LittleEndian, utf32.UseBOM): "",
+		unicode.UTF16(unicode.LittleEndian, unicode.UseBOM): "", unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM): "utf-16be",
 	} {
 		for name, sample := range samples {
 			for _, newline := range []string{"\n", "\r\n", "\r"} {
@@ -100,6 +99,21 @@ func TestLayersAreIndependent(t *testing.T) {
 					}
 				}
 			}
+		}
+	}
+}
+
+func TestWideTextIsNeverReadAsUTF8(t *testing.T) {
+	for _, e := range []encoding.Encoding{
+		unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM),
+		utf32.UTF32(utf32.LittleEndian, utf32.UseBOM), utf32.UTF32(utf32.BigEndian, utf32.UseBOM),
+	} {
+		text, err := e.NewEncoder().String("a,1\nb,2\n")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := readAll(strings.NewReader(text), Options{NoHeader: true}); !errors.Is(err, errWideText) {
+			t.Errorf("%v: %q, %v", e, got, err)
 		}
 	}
 }
@@ -151,7 +165,7 @@ func TestAmbiguousAndInvalidInput(t *testing.T) {
 		{"key,value\nkey,value\n", Options{}, "line 2: the row repeats the header"},
 		{"key,value\na,\"1\nb,2\n", Options{}, "[] stop at line 2"},
 		{"key,value\na,K\xf6ln\n", Options{}, "line 2: the text is not UTF-8"},
-		{"key,value\na,1\nb,\x81\n", Options{Encoding: "shift_jis"}, "[a=1] stop at line 3: the text is not Shift JIS"},
+		{"key,value\na,1\nb,\x81\n", Options{Encoding: "shift_jis"}, "[a=1] stop at line 3: the text is not valid in its encoding"},
 		{"key,value\n" + strings.Repeat(",", maxColumns), Options{}, "more than 16384 cells"},
 		{"PK\x03\x04", Options{}, "save the sheet as CSV"},
 		{"", Options{Format: "xml"}, "unknown --format"},
@@ -195,7 +209,7 @@ func (e endless) Read(p []byte) (int, error) {
 }
 
 func TestEndlessRecordIsRefused(t *testing.T) {
-	for start, fill := range map[string]endless{"": 0, `{"key":"`: 'x', `[{"key":"`: 'x', `{"kvs":[],"`: 'x', "key,value\na,": 'x', "key,value\na,\"": ','} {
+	for start, fill := range map[string]endless{"": 1, `{"key":"`: 'x', `[{"key":"`: 'x', `{"kvs":[],"`: 'x', "key,value\na,": 'x', "key,value\na,\"": ','} {
 		r, err := Open(io.MultiReader(strings.NewReader(start), fill), Options{})
 		if err == nil {
 			_, err = r.Next()

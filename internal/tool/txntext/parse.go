@@ -39,7 +39,10 @@ type Parser struct {
 
 // Parse reads one transaction. An input that exceeds a limit gives an advice.Error.
 func (p Parser) Parse(in io.Reader) (txn txnparts.Txn, err error) {
-	lines := input.NewLines(input.Text(input.Limit(in, MaxText), nil), MaxText)
+	if in = input.Limit(in, MaxText); p.Prompt == nil || p.ToEOF { // whoever answers prompts must not wait for three bytes
+		in = input.Text(in, nil)
+	}
+	lines := input.NewLines(in, MaxText)
 	number, eof := 0, false
 	part := func(title string, each func(line string) (warnings []string, _ error)) error {
 		if p.Prompt != nil && title != "" {
