@@ -6,8 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 
+	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/proof"
 )
@@ -53,20 +53,15 @@ func (f *anchorFile) decode(text []byte) error {
 	if len(text) > MaxTrustAnchor {
 		return fmt.Errorf("it exceeds %d KiB", MaxTrustAnchor>>10)
 	}
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields()
-	if err := d.Decode(f); err == io.EOF {
+	switch err := input.DecodeJSON(bytes.NewReader(text), f); {
+	case len(bytes.TrimSpace(text)) == 0:
 		return errors.New("the file is empty")
-	} else if err != nil {
+	case err != nil:
 		return err
-	}
-	switch _, err := d.Token(); {
-	case err != io.EOF:
-		return errors.New("something follows the JSON object")
 	case f.Format != anchorFormat:
 		return fmt.Errorf("its format is %.40q, not %q", f.Format, anchorFormat)
 	case sameDocument(text, f.Encode()) != nil:
-		return errors.New("a field is missing, null or repeated")
+		return errors.New("a field is missing or null")
 	}
 	return f.check()
 }

@@ -3,7 +3,6 @@ package gateway
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -59,12 +58,8 @@ func (item *batchItem) reads() bool {
 
 // decodeBatch reads the body of /v1/batch.
 func decodeBatch(body io.Reader) ([]*batchItem, error) {
-	var ops v1Ops
-	d := json.NewDecoder(input.JSON(body))
-	err := decodeFields(d, []string{"ops"}, func(int) error { return ops.decode(d, "ops is a list", maxBatchOps) })
-	if err == nil {
-		err = decodeEnd(d, "unexpected data after the batch; send one JSON object per request")
-	}
+	var in struct{ Ops v1Ops }
+	err := input.DecodeJSON(body, &in, batchLists)
 	switch {
 	case errors.As(err, new(*http.MaxBytesError)):
 		return nil, &refusal{http.StatusRequestEntityTooLarge, fmt.Sprintf("the batch is larger than %d bytes; split it", maxBatchBody)}
@@ -73,8 +68,8 @@ func decodeBatch(body io.Reader) ([]*batchItem, error) {
 	case err != nil:
 		return nil, unreadable("batch", err)
 	}
-	items := make([]*batchItem, len(ops))
-	for i, o := range ops {
+	items := make([]*batchItem, len(in.Ops))
+	for i, o := range in.Ops {
 		if o.Mod != nil || o.Keyspace != nil || o.Table != nil {
 			return nil, bad("an operation of a batch has no mod, keyspace or table; put table in the URL, or use /v1/txn")
 		}

@@ -115,18 +115,18 @@ func (a api) batches() {
 var invalidBatches = map[string]string{
 	``:                       "cannot be read",
 	`[]`:                     "are objects",
-	`{"ops":{}}`:             "ops is a list",
+	`{"ops":{}}`:             "are lists",
 	`{"ops":[PUT`:            "cannot be read",
-	`{"ops":[PUT]} {}`:       "data after the batch",
+	`{"ops":[PUT]} {}`:       "after top-level value",
 	`{"ops":[PUT],"OPS":[]}`: "more than once",
 
-	`{"ops":[PUT,{"key":"\ud800","value":""}]}`: "half a character; send binary data in base64",
-	"{\"ops\":[PUT,{\"key\":\"\xff\"}]}":        "not UTF-8; send binary data in base64",
+	`{"ops":[PUT,{"key":"\ud800","value":""}]}`: "binary data in base64",
+	"{\"ops\":[PUT,{\"key\":\"\xff\"}]}":        "binary data in base64",
 	`{"then":[PUT]}`:                            "unknown field",
 
 	`{"ops":[PUT,{"key":"a","key":"b"}]}`:                "more than once",
 	`{"ops":[PUT,{"key":"a","value":"","delete":true}]}`: "one of",
-	`{"ops":[PUT,{"key":"a","value":7}]}`:                "value: ",
+	`{"ops":[PUT,{"key":"a","value":7}]}`:                `value\" has the wrong type`,
 	`{"ops":[PUT,{"key":"a","mod":1}]}`:                  "has no mod",
 	`{"ops":[PUT,{"key":"a","table":"t"}]}`:              "has no mod",
 	`{"ops":[PUT,{"key":"a","keyspace":"b"}]}`:           "has no mod",

@@ -43,7 +43,7 @@ func checkTransactionsAcross(t *testing.T, direct *client.Client, a, b, c string
 		`{"then":[{"key":"a","\u006bey":"b"}]}`, `{"tokens":{"c":"1","c":"2"}}`} {
 		post(b, repeated, 400, "more than once", "not done")
 	}
-	post(b, `{"then":[{"key":"\udc00","value":""}]}`, 400, "half a character", "not done")
+	post(b, `{"then":[{"key":"\udc00","value":""}]}`, 400, "invalid surrogate pair", "not done")
 	many := `{"key":"k"}`
 	for i := range 256 {
 		many += fmt.Sprintf(`,{"key":"k","table":"t%d"}`, i)

@@ -4,11 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"iter"
 	"maps"
-	"reflect"
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
@@ -63,18 +61,7 @@ func decodeJSON[T any](text []byte, into *T) error {
 	if len(text) == 0 {
 		return nil
 	}
-	if err := input.CheckJSON(text); err != nil {
-		return err
-	}
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields()
-	if err := d.Decode(into); err != nil {
-		return err
-	}
-	if d.InputOffset() < int64(len(text)) {
-		return errors.New("text follows the JSON value")
-	}
-	return checkNothingDropped(json.NewDecoder(bytes.NewReader(text)), reflect.TypeFor[T]())
+	return input.DecodeJSON(bytes.NewReader(text), into)
 }
 
 // FollowJSON is [Topic.FollowWithProgress] by name, with values in JSON. The topic must be one of [Service.Names].

@@ -1,15 +1,39 @@
 package input
 
 import (
+	"bytes"
+	jsonv1 "encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
-	"unicode/utf16"
 	"unicode/utf8"
-
-	"golang.org/x/text/transform"
 )
+
+// strictJSON reads the forms that package encoding/json writes, and names in any case. It refuses what that
+// package would drop or alter: an unknown or repeated field, a list that does not fit its array, and invalid Unicode.
+var strictJSON = json.JoinOptions(jsonv1.DefaultOptionsV1(), json.RejectUnknownMembers(true),
+	jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false), jsonv1.UnmarshalArrayFromAnyLength(false),
+	jsonv1.ReportErrorsWithLegacySemantics(false))
+
+// UnknownFieldError is the name of a field that the decoded type lacks.
+type UnknownFieldError string
+
+// Error names the field.
+func (e UnknownFieldError) Error() string { return fmt.Sprintf("unknown field %.80q", string(e)) }
+
+// DecodeJSON reads all of r, which must be one JSON value that fits into without loss.
+func DecodeJSON[T any](r io.Reader, into *T, more ...json.Options) error {
+	err := json.UnmarshalRead(r, into, strictJSON, json.JoinOptions(more...))
+	if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(e.Err, jsontext.ErrDuplicateName) {
+		return fmt.Errorf("%.80q is given more than once", e.JSONPointer.LastToken())
+	}
+	if e, ok := errors.AsType[*json.SemanticError](err); ok && errors.Is(e.Err, json.ErrUnknownName) {
+		return UnknownFieldError(e.JSONPointer.LastToken())
+	}
+	return err
+}
 
 // Package encoding/json replaces both of these by U+FFFD, so that two different keys would become one.
 var (
@@ -17,58 +41,15 @@ var (
 	ErrHalfCharacter = errors.New(`an escape \u of half a character`)
 )
 
-// CheckJSON returns ErrNotUTF8 or ErrHalfCharacter if decoding would alter a string. It does not check the syntax.
+// CheckJSON returns ErrNotUTF8 or ErrHalfCharacter if package encoding/json would alter a string.
+// It leaves errors of syntax to that package.
 func CheckJSON(text []byte) error {
-	_, err := checkedPrefix(text, true)
-	return err
-}
-
-// JSON returns a reader that fails where CheckJSON would. It reads a few bytes ahead of what it returns.
-func JSON(r io.Reader) io.Reader { return transform.NewReader(r, jsonChecker{}) }
-
-type jsonChecker struct{ transform.NopResetter }
-
-// Transform implements transform.Transformer.
-func (jsonChecker) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
-	n, err := checkedPrefix(src, atEOF)
-	if copy(dst, src[:n]) < n {
-		return 0, 0, transform.ErrShortDst
+	value, repeats := jsontext.Value(text), jsontext.AllowDuplicateNames(true)
+	switch {
+	case !utf8.Valid(text):
+		return ErrNotUTF8
+	case bytes.Contains(text, []byte(`\u`)) && !value.IsValid(repeats) && value.IsValid(repeats, jsontext.AllowInvalidUTF8(true)):
+		return ErrHalfCharacter
 	}
-	return n, n, err
-}
-
-const escapeBytes = len(`\u0000`)
-
-// checkedPrefix returns the length of the valid start of text, and why the rest is not.
-func checkedPrefix(text []byte, atEOF bool) (n int, _ error) {
-	for n < len(text) {
-		switch rest := text[n:]; {
-		case rest[0] != '\\' && rest[0] < utf8.RuneSelf:
-			n++
-		case !atEOF && len(rest) < 2*escapeBytes:
-			return n, transform.ErrShortSrc
-		case rest[0] != '\\':
-			c, size := utf8.DecodeRune(rest)
-			if c == utf8.RuneError && size == 1 {
-				return n, ErrNotUTF8
-			}
-			n += size
-		case !utf16.IsSurrogate(escaped(rest)):
-			n = min(n+2, len(text))
-		case utf16.DecodeRune(escaped(rest), escaped(rest[escapeBytes:])) == utf8.RuneError:
-			return n, ErrHalfCharacter
-		default:
-			n += 2 * escapeBytes
-		}
-	}
-	return n, nil
-}
-
-// escaped returns the code of the \uXXXX with which text begins, or 0.
-func escaped(text []byte) rune {
-	if len(text) < escapeBytes || text[0] != '\\' || text[1] != 'u' {
-		return 0
-	}
-	code, _ := strconv.ParseUint(string(text[2:escapeBytes]), 16, 16) // the decoder refuses other digits
-	return rune(code)
+	return nil
 }

@@ -20,19 +20,18 @@ var jsonStrings = map[string]error{
 
 func TestJSONThatWouldBeAlteredIsRefused(t *testing.T) {
 	for text, want := range jsonStrings {
-		for spaces := 4080; spaces <= 4100; spaces++ { // the reader's buffer ends at each byte
-			padded := strings.Repeat(" ", spaces) + text
-			read, err := io.ReadAll(JSON(strings.NewReader(padded)))
-			if !errors.Is(err, want) || !errors.Is(CheckJSON([]byte(padded)), want) || (err == nil && string(read) != padded) {
-				t.Fatalf("%q after %d spaces: read %d bytes with %v, want %v", text, spaces, len(read), err, want)
-			}
+		if err := CheckJSON([]byte(text)); !errors.Is(err, want) {
+			t.Errorf("%q: got %v, want %v", text, err, want)
+		}
+		if err := DecodeJSON(strings.NewReader(text), new(string)); want != nil && err == nil {
+			t.Errorf("%q is decoded", text)
 		}
 	}
 }
 
 func TestJSONPassesOnTheErrorOfItsSource(t *testing.T) {
 	cut := io.MultiReader(strings.NewReader(`"\ud83d`), iotest.ErrReader(io.ErrClosedPipe))
-	if _, err := io.ReadAll(JSON(cut)); !errors.Is(err, io.ErrClosedPipe) {
+	if err := DecodeJSON(cut, new(string)); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -42,14 +41,14 @@ func FuzzJSON(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		var whole error
-		allocs.Decoder(t, allocs.Default, text, func(b []byte) { whole = CheckJSON(b) })
-		if _, err := io.ReadAll(JSON(iotest.OneByteReader(bytes.NewReader(text)))); !errors.Is(err, whole) {
-			t.Fatalf("the reader returns %v, and the check %v", err, whole)
-		}
-		var decoded string
+		allocs.Decoder(t, allocs.Default, text, func(b []byte) { _ = CheckJSON(b) })
+		whole := CheckJSON(text)
+		var decoded, strictly string
 		if json.Unmarshal(text, &decoded) != nil {
 			return
+		}
+		if err := DecodeJSON(bytes.NewReader(text), &strictly); (err == nil) != (whole == nil) || err == nil && strictly != decoded {
+			t.Fatalf("the decoder returns %q and %v, and the check %v", strictly, err, whole)
 		}
 		mayHave := bytes.Contains(text, []byte("\ufffd")) || bytes.Contains(bytes.ToLower(bytes.ToValidUTF8(text, nil)), []byte(`\ufffd`))
 		if altered := strings.Contains(decoded, "\ufffd"); !mayHave && altered != (whole != nil) {

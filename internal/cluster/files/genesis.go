@@ -231,7 +231,7 @@ func decodeChecked(raw []byte) (c checkedGenesis, err error) {
 	}
 	canonical := g.Encode()
 	if !sameJSON(canonical, raw) {
-		return c, advice.Refuse(copyGenesis, "not a genesis file: a field is repeated, missing, null, renamed or not in UTF-8")
+		return c, advice.Refuse(copyGenesis, "not a genesis file: a field is missing, null or renamed")
 	}
 	if c, err = g.checked(canonical); err != nil {
 		return c, advice.Refuse(copyGenesis, "%w", err)

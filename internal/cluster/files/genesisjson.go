@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"io"
+
+	"github.com/tagma-db/tagma/internal/base/input"
 )
 
 // The shortest text of a valid entry, in bytes.
@@ -21,15 +22,8 @@ func unmarshalGenesis(raw []byte) (*Genesis, error) {
 	if err := checkEntryCounts(raw); err != nil {
 		return nil, err
 	}
-	g, d := &Genesis{}, json.NewDecoder(bytes.NewReader(raw))
-	d.DisallowUnknownFields()
-	if err := d.Decode(g); err != nil {
-		return g, err
-	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("more text follows its end")
-	}
-	return g, nil
+	g := &Genesis{}
+	return g, input.DecodeJSON(bytes.NewReader(raw), g)
 }
 
 func checkEntryCounts(raw []byte) error {

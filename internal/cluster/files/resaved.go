@@ -2,25 +2,15 @@ package files
 
 import (
 	"bytes"
-	"encoding/json"
-	"reflect"
-	"unicode/utf8"
+	"encoding/json/jsontext"
 )
 
-// sameJSON reports whether two valid JSON texts differ only in white space, the
-// order of fields and escapes. Unlike decoding into a struct, it notices fields
-// that are repeated, missing, null or spelled in another case.
+// sameJSON reports whether two JSON texts differ only in white space, the order of fields and escapes.
+// Unlike decoding into a struct, it notices fields that are repeated, missing, null or spelled in another case.
 func sameJSON(a, b []byte) bool {
-	var x, y any
-	return bytes.Equal(a, b) || utf8.Valid(a) && utf8.Valid(b) && countTokens(a) == countTokens(b) &&
-		json.Unmarshal(a, &x) == nil && json.Unmarshal(b, &y) == nil && reflect.DeepEqual(x, y)
-}
-
-// countTokens exposes repeated fields, which decoding would drop.
-func countTokens(text []byte) (n int) {
-	for d := json.NewDecoder(bytes.NewReader(text)); ; n++ {
-		if _, err := d.Token(); err != nil {
-			return n
-		}
+	if bytes.Equal(a, b) {
+		return true
 	}
+	x, y := jsontext.Value(a).Clone(), jsontext.Value(b).Clone()
+	return x.Canonicalize() == nil && y.Canonicalize() == nil && bytes.Equal(x, y)
 }

@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
-	"strings"
 
+	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 )
 
@@ -33,12 +34,9 @@ func checkParameters[In any](body []byte) error {
 	if whole.Decode(&tree) == nil {
 		dropEmpty(tree)
 	}
-	d := json.NewDecoder(bytes.NewReader(encode(tree)))
-	d.DisallowUnknownFields()
-	if err := d.Decode(new(In)); err != nil {
-		if name, unknown := strings.CutPrefix(err.Error(), "json: unknown field "); unknown {
-			return apierr.Invalid("The parameter %.300s is not supported. Leave it out.", name)
-		}
+	err := input.DecodeJSON(bytes.NewReader(encode(tree)), new(In))
+	if name, unknown := errors.AsType[input.UnknownFieldError](err); unknown {
+		return apierr.Invalid("The parameter %.300q is not supported. Leave it out.", string(name))
 	}
 	return nil
 }

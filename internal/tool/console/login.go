@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -196,7 +195,7 @@ func (g *gate) confirm(s *session) error {
 // of a failed login, because people type passwords into the wrong field.
 func (g *gate) logIn(w http.ResponseWriter, r *http.Request) {
 	var form struct{ User, Password string }
-	if json.NewDecoder(input.JSON(http.MaxBytesReader(w, r.Body, maxLoginBytes))).Decode(&form) != nil || form.User == "" || len(form.User) > kv.MaxName {
+	if input.DecodeJSON(http.MaxBytesReader(w, r.Body, maxLoginBytes), &form) != nil || form.User == "" || len(form.User) > kv.MaxName {
 		fail(w, badRequest("enter a user name and a password"))
 		return
 	}

@@ -29,17 +29,17 @@ type jsonRequest struct {
 }
 
 var jsonRequests = map[string]string{
-	`{"id":1,"text":"a","TEXT":"b","Pairs":[[1,2],[3],null],"Counts":{"a":[1],"A":[2]},"Bytes":"AA==","At":"2027-01-01T00:00:00Z"}`: "",
-	`{"Raw":{"a":1,"a":[1,2,3]},"Bytes":[1,2]}`: "",
+	`{"id":1,"text":"a","TEXT":"b","Pairs":[[1,2],null],"Counts":{"a":[1],"A":[2]},"Bytes":"AA==","At":"2027-01-01T00:00:00Z"}`: "",
+	`{"Raw":{"a":1,"A":[1,2,3]},"Bytes":[1,2]}`: "",
 	`null`:                                "",
-	`{"Pairs":[[1,2],[1,2,3]]}`:           "more than 2 elements",
-	`{"Counts":{"a":[1,2]}}`:              "more than 1 elements",
+	`{"Pairs":[[1,2],[1,2,3]]}`:           "too many array elements",
+	`{"Counts":{"a":[1,2]}}`:              "too many array elements",
 	`{"Counts":{"a":[1],"a":[2]}}`:        `"a" is given more than once`,
-	`{"ID":1,"id":2}`:                     `"ID" is given more than once`,
+	`{"ID":1,"id":2}`:                     `"id" is given more than once`,
 	`{"inner":[1,2],"base":{"Inner":{}}}`: "",
 	`{"text":"a","text":"b"}`:             `"text" is given more than once`,
-	`{"Counts":{"\ud800":[1]}}`:           "half a character",
-	"{\"text\":\"\xff\"}":                 "not UTF-8",
+	`{"Counts":{"\ud800":[1]}}`:           "invalid surrogate pair",
+	"{\"text\":\"\xff\"}":                 "invalid UTF-8",
 }
 
 func TestRequestInJSONLosesNothing(t *testing.T) {
