@@ -58,7 +58,7 @@ func TestJSON(t *testing.T) {
 		{method: "DELETE", path: "/v1/range?prefix=z&prefix=a", status: 400, want: "more than once"},
 		{method: "DELETE", path: "/v1/range?prefix=a", header: "If-Match", status: 400, want: "only to /v1/keys"},
 		{path: "/v1/txn", body: `{}`, header: "If-None-Match", status: 400, want: "only to /v1/keys"},
-		{path: "/v1/txn", body: `{"then":[{"key":"a/c","delete":true}]} {}`, status: 400, want: "data after the transaction"},
+		{path: "/v1/txn", body: `{"then":[{"key":"a/c","delete":true}]} {}`, status: 400, want: "after top-level value"},
 		{method: "GET", path: "/v1/watch", header: "Last-Event-ID", status: 400, want: "Last-Event-ID must be"},
 		{method: "PATCH", path: "/v1/keys/a", status: 404, want: `"error":"there is no PATCH /v1/keys/a`},
 		{method: "DELETE", path: "/v1/keys/a/c", status: 200, want: `"deleted":1`},

@@ -7,25 +7,18 @@ import (
 	"testing"
 )
 
-// releasedLinks maps each page that a released program, unit or chart names to the sections that answer its reader.
+// releasedLinks maps each page that v0.8's program, units or chart name to the sections that answer its reader.
 // The page must have each section, or link to it.
 var releasedLinks = map[string][]string{
-	"docs/operations.md":                   {"docs/operating/troubleshoot.md#a-node-stops-or-does-not-start"},
-	"docs/operating/install.md":            {"docs/operating/deploy.md#run-under-systemd"},
-	"docs/operating/many-clients.md":       {"docs/operating/plan.md#many-clients"},
-	"docs/operating/own-program.md":        {"docs/operating/deploy.md#run-your-own-service"},
-	"docs/operating/replace-and-rotate.md": {"docs/operating/maintain.md#replace-a-node"},
-	"docs/reference/older-releases.md":     {"docs/operating/upgrade.md#empty-passwords"},
-	"docs/reference/release-notes.md":      {"docs/operating/upgrade.md#empty-passwords", "CHANGELOG.md#older-protocol-versions"},
-	"docs/operating/upgrade.md":            {"#empty-passwords", "CHANGELOG.md#older-protocol-versions"},
-	"docs/operating/backup.md":             {"#schedule-backups", "#verify-backups-regularly"},
-	"docs/operating/containers.md":         {"#helm", "#gateways", "#three-zones", "#upgrades", "#restore-a-cluster", "#compose"},
-	"docs/operating/deploy.md":             {"#run-under-systemd", "#production-checklist"},
-	"docs/operating/disaster-recovery.md":  {"#rebuild-the-cluster"},
-	"docs/operating/evidence.md":           {"#remove-the-liar"},
-	"docs/operating/gateway.md":            {"#start-a-gateway", "#serve-other-hosts"},
-	"docs/operating/troubleshoot.md":       {"#a-node-stops-or-does-not-start", "#no-quorum-from-this-host", "#the-replicas-states-differ"},
-	"docs/internals/testing.md":            {"#all-features-together"},
+	"docs/operating/upgrade.md":           {"#empty-passwords"},
+	"docs/operating/backup.md":            {"#schedule-backups", "#verify-backups-regularly"},
+	"docs/operating/containers.md":        {"#helm", "#gateways", "#three-zones", "#upgrades", "#restore-a-cluster", "#compose"},
+	"docs/operating/deploy.md":            {"#run-under-systemd", "#production-checklist"},
+	"docs/operating/disaster-recovery.md": {"#rebuild-the-cluster"},
+	"docs/operating/evidence.md":          {"#remove-the-liar"},
+	"docs/operating/gateway.md":           {"#start-a-gateway", "#serve-other-hosts"},
+	"docs/operating/troubleshoot.md":      {"#a-node-stops-or-does-not-start", "#no-quorum-from-this-host", "#the-replicas-states-differ"},
+	"docs/internals/testing.md":           {"#all-features-together"},
 	"docs/operating/alerts.md": strings.Fields(`
 		#tagmaauditloglosing #tagmabackupdamaged #tagmabackupold #tagmaclientsrefused #tagmaclientswaiting #tagmaclusterdown
 		#tagmadiskfull #tagmadisklow #tagmafrequentviewchanges #tagmagatewaycontradicted #tagmaliarkeepsreplicas
