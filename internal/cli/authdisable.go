@@ -2,13 +2,11 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -39,9 +37,7 @@ func (a *app) disableAuth(ctx context.Context, c *client.Client) error {
 	if err == nil {
 		err = a.logOutEverywhere(ctx, c, users)
 	}
-	if errors.Is(err, kv.CodeMalformed) {
-		a.notice("logins remain, because only protocol version %d can end them; run `tagma upgrade`, and repeat the command", protocol.Logouts.Since())
-	} else if err != nil {
+	if err != nil {
 		return fmt.Errorf("authentication is disabled, but logins may remain, so repeat the command: %w", err)
 	}
 	return a.tell(&jsonDisabled{jsonDone: jsonDone{a.header(c, revision)}, LoggedOut: users}, "Authentication Disabled")

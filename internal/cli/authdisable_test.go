@@ -6,10 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/node"
 )
 
 func TestAuthDisableEndsLogins(t *testing.T) {
@@ -35,23 +32,4 @@ func TestAuthDisableEndsLogins(t *testing.T) {
 		run("auth enable")
 		c.expect("", "put k v --user root"+store, exitFailed, "not logged in")
 	}
-}
-
-func TestAuthDisableSaysThatLoginsRemainBeforeProtocol8(t *testing.T) {
-	t.Parallel()
-	g := testcluster.Genesis(1)
-	g.Protocol = protocol.Logouts.Since() - 1
-	dir := testcluster.Start(t, g, node.Options{}).Dir
-	expect := func(line string, wantCode int, want string) {
-		t.Helper()
-		code, out, stderr := tagma(t, "secret\n", append(strings.Fields(line), "--timeout", "1m", "--dir", dir)...)
-		if code != wantCode || !strings.Contains(out+stderr, want) {
-			t.Fatalf("tagma %s: exit code %d, want %d and %q: %s%s", line, code, wantCode, want, out, stderr)
-		}
-	}
-	for _, line := range []string{"user add root", "user grant-role root root", "auth enable", "user login root"} {
-		expect(line, exitDone, "")
-	}
-	expect("auth disable --user root", exitDone, "only protocol version 8 can end them")
-	expect("put k v", exitDone, "")
 }

@@ -83,7 +83,7 @@ func (a *app) askUsage(ctx context.Context) (counters map[int]control.Usage) {
 	if err != nil {
 		a.notice("warning: cannot ask the nodes what they use: %s", oneLine(err.Error()))
 	} else if len(counters) == 0 {
-		a.notice("warning: no node says what it uses; those of older releases cannot")
+		a.notice("warning: no node says what it uses")
 	}
 	return counters
 }

@@ -86,7 +86,8 @@ to keyspaces.`,
 	f.StringVar(&o.name, "name", "", "`name` of the client (default: from its part or directory)")
 	f.StringVar(&o.out, "out", "", "new `directory` for the client")
 	f.IntVar(&o.count, "count", 0, "with --out, the `number` of clients to create in that directory")
-	f.Bool("force", false, "go beyond the 4,096 client keys with which programs of earlier releases work")
+	f.Bool("force", false, "")
+	f.Lookup("force").Hidden = true
 	f.StringSliceVar(&o.rights, "rights", nil, "comma-separated `rights`")
 	f.StringSliceVar(&o.keyspaces, "keyspaces", nil, "confine the client to these comma-separated `names`; a final * matches any suffix")
 	f.BoolVar(&o.readOnly, "read-only", false, "withhold the write right")

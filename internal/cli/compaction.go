@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -68,7 +67,7 @@ func (a *app) compactKeyspace(ctx context.Context, c *client.Client, x compactio
 	if err == nil && x.physical {
 		err = c.AwaitCompaction(ctx)
 	}
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) { // at protocol version 1, later writes delete it
+	if err != nil {
 		return err
 	}
 	return a.tell(&jsonDone{a.header(c, result.Revision)}, "compacted revision %d", x.revision)

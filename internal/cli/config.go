@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/session"
@@ -44,7 +43,7 @@ If there is no cluster in --dir, it prints the defaults.`,
 		Example: "  tagma config explain --dir shop",
 		Args:    args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			params, founded, source := client.NewGenesisParams(message.Defaults()), protocol.Newest, "a new cluster"
+			params, source := client.NewGenesisParams(message.Defaults()), "a new cluster"
 			folder, err := client.FindFolder(a.dir)
 			switch {
 			case err == nil:
@@ -52,11 +51,11 @@ If there is no cluster in --dir, it prints the defaults.`,
 				if err != nil {
 					return err
 				}
-				params, founded, source = g.Params, g.Protocol, folder
+				params, source = g.Params, folder
 			case !errors.Is(err, fs.ErrNotExist) || cmd.Flags().Changed("dir"):
 				return err
 			}
-			return a.printSettings(settings(params, founded), source)
+			return a.printSettings(settings(params), source)
 		},
 	}
 	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`")
@@ -84,26 +83,8 @@ func (a *app) printSettings(all []setting, source string) error {
 	return a.printListing(&text, map[string]any{"format": 1, "source": source, "settings": all})
 }
 
-// requestBytes is the size limit of a request under a protocol version.
-func requestBytes(version int) int {
-	if protocol.Has(version, protocol.LargeOperations) {
-		return message.RequestCeiling
-	}
-	return message.MaxRequest
-}
-
-// requestSetting gives the limit of the newest protocol version. A genesis does not say whether its
-// cluster has been upgraded, so the limit of the founding version is named too if it differs.
-func requestSetting(founded int) setting {
-	limit, meaning := requestBytes(protocol.Newest), "maximum bytes and operations per signed request"
-	if first := requestBytes(founded); first != limit {
-		meaning += fmt.Sprintf("; %s while the cluster runs protocol %d", input.Size(first), founded)
-	}
-	return setting{"request", fmt.Sprintf("%s, %d", input.Size(limit), message.MaxOperations), false, meaning}
-}
-
-// settings is what config explain prints for a cluster that was founded with the given protocol version.
-func settings(p client.GenesisParams, founded int) []setting {
+// settings is what config explain prints.
+func settings(p client.GenesisParams) []setting {
 	number := func(n int) string { return strconv.Itoa(n) }
 	ticks := func(n int) string {
 		return fmt.Sprintf("%d (%v)", n, time.Duration(n)*time.Duration(p.TickMillis)*time.Millisecond)
@@ -135,11 +116,10 @@ func settings(p client.GenesisParams, founded int) []setting {
 		{"operation", input.Size(message.MaxOperation), false, "largest operation, value included"},
 		{"transaction", number(kv.MaxTxnOps), false, "operations in a branch of a transaction"},
 		{"answer", input.Size(kv.MaxPayload), false, "maximum key-value data per response; larger ranges are paginated"},
-		requestSetting(founded),
+		{"request", fmt.Sprintf("%s, %d", input.Size(message.RequestCeiling), message.MaxOperations), false, "maximum bytes and operations per signed request"},
 		{"frame", input.Size(transport.MaxFrame), false, "largest message"},
 		{"session_expiry", millis(s.Expiry), false, "idle time before a session expires"},
 		{"session_window", number(int(s.Window)), false, "maximum unacknowledged requests per session"},
-		{"session_records", number(s.Records), false, "maximum sessions per client and keyspace before protocol 6"},
 		{"session_bytes", input.Size(int(s.Bytes)), false, "sessions and their results per client and keyspace"},
 		{"session_results", input.Size(int(s.Cached)), false, "cached results per session"},
 		{"client_flight", fmt.Sprintf("%d, %s", c.InFlight, input.Size(c.InFlightSize)), false, "maximum requests and bytes in flight per client"},

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	dynamostore "github.com/tagma-db/tagma/internal/server/dynamo/store"
@@ -239,15 +238,6 @@ func TestRawCopyOfADynamoDBTableWorks(t *testing.T) {
 	d.expect(dump, "load - --raw $T", exitDone, "")
 	d.requireOnlyPen()
 	d.put("ink")
-}
-
-func TestOrderedTableIsNotRestoredBeforeProtocol8(t *testing.T) {
-	t.Parallel()
-	d, genesis := newDynamoTable(t, nil), testcluster.Genesis(1)
-	genesis.Protocol = protocol.V7
-	old := testcluster.Start(t, genesis, node.Options{})
-	d.expect("", "backup $W/backup", exitDone, "")
-	d.expect("", "restore $W/backup $T --yes --timeout 1m --dir "+old.Dir, exitFailed, "needs protocol version 8")
 }
 
 func TestRestoreSaysThatItTurnsOffATTL(t *testing.T) {

@@ -43,7 +43,7 @@ the restore or rebuild of a whole cluster, the IDs of moves start again at 1.`,
   tagma events --after 1200 --limit 0 -w json      # for a log collector`,
 		PreRunE: func(*cobra.Command, []string) error { return e.resolve(time.Now()) },
 	}, func(ctx context.Context, v clusterView, _ []string) error {
-		h, err := health.ReadHistory(ctx, v.conn, v.Snapshot, e.filter)
+		h, err := health.ReadHistory(ctx, v.conn, e.filter)
 		if err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ var flagRules = []flagRule{
 
 	{flags: "expires", when: withoutFlag("propose"), reason: "without --propose"},
 	{flags: "wait", when: withFlag("propose"), reason: "with --propose; give it to `tagma proposal submit`"},
-	{commands: "node drain, node remove, group resize, recover condemn, client add", flags: "force", when: withFlag("propose"), reason: "with --propose; give it to `tagma proposal submit`"},
+	{commands: "node drain, node remove, group resize, recover condemn", flags: "force", when: withFlag("propose"), reason: "with --propose; give it to `tagma proposal submit`"},
 	{commands: "node set", flags: "force", when: withFlag("capacity"), reason: "with --capacity"},
 	{commands: "node drain", flags: "force", when: withFlag("undo"), reason: "with --undo"},
 	{commands: "keyspace delete, recover, recover quorum", flags: "yes", when: withFlag("propose"), reason: "with --propose, which changes nothing"},

@@ -36,7 +36,8 @@ func TestInitOptions(t *testing.T) {
 		expectExit(t, exitUsage, says, "init --dir d --nodes 4 "+flags)
 		expectExit(t, exitUsage, says, "demo --listen 127.0.0.1:0 --dir c --fresh "+flags)
 	}
-	expectExit(t, exitUsage, "protocol version 2", "init --dir d --nodes 4 --protocol 1 --operators 3")
+	expectExit(t, exitUsage, "can only be set to off", "init --dir d --nodes 4 --set legacy-logins=on")
+	expectExit(t, exitUsage, "can only be set to off", "config set legacy-logins on")
 	expectExit(t, exitUsage, "other values", "demo --listen 127.0.0.1:0 --dir c --set view-timeout=3s")
 	expectExit(t, exitDone, "operator-2: ok", "config check c")
 }

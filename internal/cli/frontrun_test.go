@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -28,50 +27,41 @@ import (
 func TestProposalThatAnotherPartySubmitsFirst(t *testing.T) {
 	// The history records so long a command only by the digest of its proposal.
 	long := &directory.SetAddresses{Nodes: slices.Repeat([]directory.NodeAddress{{Node: 9, Address: strings.Repeat("a", 200)}}, 50)}
-	for _, version := range []int{protocol.V2, client.NewestProtocol()} {
-		g := stillGenesis(1)
-		g.Protocol = version
-		c, ctx := testcluster.Start(t, g, node.Options{}), t.Context()
-		operator := testcluster.Admin(t, client.Options{Genesis: g, Key: c.Key("operator")})
-		other := testcluster.Admin(t, c.Options)
-		for _, x := range []struct {
-			command          directory.Command
-			copied, followed bool
-			code             int
-			says             string
-		}{
-			{&directory.Configure{Name: "view-timeout", Value: "2s"}, true, false, exitDone, ""},
-			{&directory.Configure{Name: "nothing", Value: "1"}, true, false, exitFailed, "nothing"},
-			{&directory.Configure{Name: "view-timeout", Value: "3s"}, true, true, exitUnknown, "may have run"},
-			{&directory.Configure{Name: "view-timeout", Value: "4s"}, false, true, exitFailed, "outdated"},
-			{long, true, false, exitFailed, "node 9"},
-		} {
-			if !protocol.Has(version, x.command.Feature()) {
-				continue
+	g := stillGenesis(1)
+	c, ctx := testcluster.Start(t, g, node.Options{}), t.Context()
+	operator := testcluster.Admin(t, client.Options{Genesis: g, Key: c.Key("operator")})
+	other := testcluster.Admin(t, c.Options)
+	for _, x := range []struct {
+		command          directory.Command
+		copied, followed bool
+		code             int
+		says             string
+	}{
+		{&directory.Configure{Name: "view-timeout", Value: "2s"}, true, false, exitDone, ""},
+		{&directory.Configure{Name: "nothing", Value: "1"}, true, false, exitFailed, "nothing"},
+		{&directory.Configure{Name: "view-timeout", Value: "3s"}, true, true, exitUnknown, "may have run"},
+		{&directory.Configure{Name: "view-timeout", Value: "4s"}, false, true, exitFailed, "outdated"},
+		{long, true, false, exitFailed, "node 9"},
+	} {
+		s, err := operator.Directory(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := operator.Approve(s, x.command, operator.Key())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if x.copied {
+			if err := other.Submit(ctx, p); (err != nil) != (x.code == exitFailed) {
+				t.Fatalf("the copy of %s: %v", x.command, err)
 			}
-			s, err := operator.Directory(ctx)
-			if err != nil {
-				t.Fatal(err)
-			}
-			p, err := operator.Approve(s, x.command, operator.Key())
-			if err != nil {
-				t.Fatal(err)
-			}
-			if x.copied {
-				if err := other.Submit(ctx, p); (err != nil) != (x.code == exitFailed) {
-					t.Fatalf("the copy of %s: %v", x.command, err)
-				}
-			}
-			if x.followed {
-				c.Submit(other, &directory.ChangeOperators{Threshold: 1})
-			}
-			if version == protocol.V2 { // it keeps no history
-				x.code, x.says = exitUnknown, "another"
-			}
-			var record outcome.Record
-			if v := record.Judge(operator.Submit(outcome.With(ctx, &record), p)); v.Code != x.code || !strings.Contains(v.Cause, x.says) {
-				t.Errorf("protocol %d, %+v: %+v", version, x, v)
-			}
+		}
+		if x.followed {
+			c.Submit(other, &directory.ChangeOperators{Threshold: 1})
+		}
+		var record outcome.Record
+		if v := record.Judge(operator.Submit(outcome.With(ctx, &record), p)); v.Code != x.code || !strings.Contains(v.Cause, x.says) {
+			t.Errorf("%+v: %+v", x, v)
 		}
 	}
 }

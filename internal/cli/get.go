@@ -132,9 +132,6 @@ func (a *app) getPages(cmd *cobra.Command, c *client.Client, op kv.Range, given 
 		return explainCursor(err, "run get again; if it takes longer than the table's history, raise that with `tagma table compact --history`")
 	}
 	r := whole.reply
-	if op.NoCount {
-		r.Count = 0 // an older cluster has counted anyway
-	}
 	if cursor == "" && !at.given() || p.format != "json" {
 		return p.answer(r, whole.revision)
 	}

@@ -44,7 +44,7 @@ const initExamples = `  tagma init --dir shop --node a.example.org --node b.exam
 
 func (a *app) initCmd() *cobra.Command {
 	var dir, name string
-	var count, basePort, clients, version, machineVersion int
+	var count, basePort, clients, machineVersion int
 	var members, parts []string
 	var demo, renewal bool
 	var layout foundingFlags
@@ -77,11 +77,11 @@ func (a *app) initCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if g.MachineVersion, err = a.firstMachineVersion(cmd, machineVersion, version); err != nil {
+			if g.MachineVersion, err = a.firstMachineVersion(cmd, machineVersion); err != nil {
 				return err
 			}
 			outcome.Watch(cmd.Context(), filepath.Clean(dir))
-			if g.Renewal, g.Protocol = renewal, version; len(parts) > 0 {
+			if g.Renewal = renewal; len(parts) > 0 {
 				return a.initFromParts(cmd, filepath.Clean(dir), g, append(parts, moreParts...), &layout)
 			}
 			if err := layout.Apply(g); err != nil {
@@ -106,7 +106,6 @@ func (a *app) initCmd() *cobra.Command {
 	f.StringArrayVar(&parts, "from", nil, "assemble a genesis from this public `part` and those that follow it")
 	f.BoolVar(&renewal, "renewal", true, "allow nodes to rotate their own keys, and so to rejoin after data loss")
 	f.IntVar(&clients, "clients", 1, "`number` of client directories, each with a key of its own")
-	f.IntVar(&version, "protocol", client.NewestProtocol(), "protocol `version` to start with, for older clients; see CHANGELOG.md")
 	f.IntVar(&machineVersion, "machine", 0, "`version` of a custom state machine to start with (default: this program's newest)")
 	f.BoolVar(&demo, "demo", false, "allow nodes to be started with --byzantine")
 	return cmd

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"errors"
 	"slices"
 	"strconv"
 
@@ -13,10 +12,8 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
-	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -108,7 +105,7 @@ func newKeyspaceEntry(group uint64, k control.KeyspaceUsage, sources health.Sour
 
 // withRestore asks why a keyspace is hidden.
 func (k keyspaceEntry) withRestore(ctx context.Context, v clusterView) keyspaceEntry {
-	if k.Deleting && k.Name != "" && protocol.Has(v.Protocol(), protocol.Restores) {
+	if k.Deleting && k.Name != "" {
 		r, err := v.conn.Restore(ctx, k.Group, &control.Restore{Keyspace: []byte(k.Name)})
 		k.Restoring = err == nil && r.Unfinished()
 	}
@@ -235,9 +232,7 @@ func (a *app) listKeyspaces(ctx context.Context, v clusterView, all bool) error 
 	var incomplete error
 	sources := a.askSources(ctx, v)
 	for _, x := range health.ListKeyspaces(ctx, v.conn, v.Snapshot) {
-		if errors.Is(x.Err, admin.ErrNoDirectory) {
-			return x.Err
-		} else if x.Err != nil {
+		if x.Err != nil {
 			a.notice("group %d is not listed: %s", x.Group, oneLine(x.Err.Error()))
 			list.Unavailable, incomplete = append(list.Unavailable, x.Group), errBad
 		}

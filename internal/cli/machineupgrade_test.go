@@ -240,7 +240,6 @@ func TestFirstMachineVersion(t *testing.T) {
 	}
 	unused := filepath.Join(t.TempDir(), "unused")
 	expectOf(t, digits{2, 3}, exitUsage, "has versions 2 to 3", "init", "--nodes", "1", "--dir", unused, "--machine", "1")
-	expectOf(t, digits{2, 3}, exitUsage, "needs protocol version 6", "init", "--nodes", "1", "--dir", unused, "--protocol", "5")
 
 	c := digitsCluster{testcluster.Create(t, testcluster.Genesis(1)), t}
 	c.refuses(0, digits{2, 3}, "needs version 1")

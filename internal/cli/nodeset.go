@@ -6,9 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 )
@@ -43,10 +41,7 @@ started with --listen needs a restart only if its port changes.`,
 		Args: cobra.MatchAll(args(1, maxNodeArgs, "node IDs"), s.parse),
 	}), func(c *governance.Change, _ []string) (directory.Command, error) {
 		if s.moved != nil {
-			return c.SetAddresses(s.moved)
-		}
-		if !protocol.Has(c.Before.Protocol(), s.capacity.Feature()) {
-			return nil, advice.Refuse("run `tagma upgrade`", "capacities need protocol version 3, which the cluster does not run yet")
+			return c.SetAddresses(s.moved), nil
 		}
 		return &s.capacity, nil
 	})

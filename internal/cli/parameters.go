@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -47,25 +45,11 @@ Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/
 				return withTimeUnits(err)
 			}
 			if given[0] == directory.LegacyLoginsName {
-				_, err := directory.ParseLegacyLogins(given[1])
-				return err
+				return founding.CheckLegacyLogins(given[1])
 			}
 			return withTimeUnits(defaults.Set(given[0], given[1]))
 		}),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
-		if directory.LaterSetting(given[0]) && !protocol.Has(c.Before.Protocol(), protocol.Balancing) {
-			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 3, which the cluster does not run yet", given[0])
-		}
-		if strings.HasPrefix(given[0], directory.QuotaSetting) && !protocol.Has(c.Before.Protocol(), protocol.SharedQuotas) ||
-			given[0] == directory.LoginTTLName && !protocol.Has(c.Before.Protocol(), protocol.LoginExpiry) {
-			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 4, which the cluster does not run yet", given[0])
-		}
-		if given[0] == directory.LegacyLoginsName && !protocol.Has(c.Before.Protocol(), protocol.SingleUseLogins) {
-			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 5, which the cluster does not run yet", given[0])
-		}
-		if given[0] == directory.RemoveLiarsName && !protocol.Has(c.Before.Protocol(), protocol.Convictions) {
-			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 6, which the cluster does not run yet", given[0])
-		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil
 	})
 }
@@ -85,9 +69,7 @@ func (a *app) configLsCmd() *cobra.Command {
 			text.line("NAME\tVALUE\tMEANING")
 			values := map[string]string{}
 			settings := append(v.Policy.List(), v.Policy.LoginSettings()...)
-			if protocol.Has(v.Protocol(), protocol.Convictions) {
-				settings = append(settings, v.Removals.Setting())
-			}
+			settings = append(settings, v.Removals.Setting())
 			for _, q := range v.Policy.Quotas {
 				settings = append(settings, q.Setting())
 			}

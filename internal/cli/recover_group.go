@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/recovercmd"
@@ -118,9 +117,7 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 	}
 	x := p.Command.(*directory.Refound)
 	if note := recovercmd.DescribeBump(bump); note != "" {
-		if c.Note("%s", note); !protocol.Has(c.Before.Protocol(), protocol.RevisionGaps) && !bump.Compact {
-			c.Note("%s", recovercmd.UnreportedGap)
-		}
+		c.Note("%s", note)
 	}
 	for _, dir := range r.Seeds {
 		if !slices.Contains(x.Nodes, recovercmd.NodeIn(dir, p.Cluster)) {

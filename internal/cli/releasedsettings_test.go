@@ -38,7 +38,6 @@ func TestReleasedClusterSettings(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			g.Protocol = protocol.Newest
 			if o := (founding.Options{Operators: 1, Settings: []string{name + "=" + value}}); o.Apply(g) == nil {
 				facts = append(facts, fmt.Sprintf("init --set %s=%s", name, value))
 			}

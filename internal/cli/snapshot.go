@@ -171,17 +171,15 @@ func (a *app) fill(ctx context.Context, c *client.Client, im *etcdmigrate.Import
 	if a.format != "json" {
 		noteImportedAuth(bar, im.AuthReport())
 	}
-	revision, reported := s.Revision, true
+	revision := s.Revision
 	if err == nil && flags.bump != (machine.Bump{}) {
-		revision, reported, err = im.Bump(ctx, flags.bump)
+		revision, err = im.Bump(ctx, flags.bump)
 	}
 	if err != nil {
 		return err
 	}
 	if revision != s.Revision {
-		if a.notice("revisions continue after %d", revision); !reported {
-			a.notice("%s", recovercmd.UnreportedGap)
-		}
+		a.notice("revisions continue after %d", revision)
 	}
 	return a.tell(&struct {
 		Header       *jsonHeader             `json:"header"`

@@ -24,8 +24,8 @@ import (
 // has written rows for that read in the trial is spared it in the default keyspace, where the trial ran.
 //
 // A key-value store never becomes another machine, so storeFile records that answer, and later
-// commands do not ask. Without an answer the command goes on: the group has no quorum, or is of
-// the first release. With --via it does not ask, because a coordinator relays no question.
+// commands do not ask. Without an answer the command goes on: the group has no quorum.
+// With --via it does not ask, because a coordinator relays no question.
 
 // storeFile, in a client directory, holds the ID of a cluster that executes key-value operations.
 const storeFile = "key-value"

@@ -79,11 +79,6 @@ func (a *app) tableCreateCmd() *cobra.Command {
 		if o.Shards == 0 && cmd.Flags().Changed("shards") {
 			return usage("choose another number", "a table has 1 to %d shards, not 0", client.MaxShards)
 		}
-		if history.period != 0 {
-			if err := checkFirstHistory(cmd.Context(), c); err != nil {
-				return err
-			}
-		}
 		if protect {
 			if o.RootPassword, err = a.newPassword(cmd.Context(), kv.Root); err != nil {
 				return err
@@ -128,7 +123,7 @@ repeat it, or undo it with the opposite command, which works even on a full disk
 change of your own password was interrupted, log in with the old one and then the new.`
 	f := cmd.Flags()
 	f.IntVar(&o.Shards, "shards", 0, fmt.Sprintf("`number` of shards at the start, at most %d (default: enough for balance, up to %d; with --fixed, %[2]d)", client.MaxShards, client.DefaultShards))
-	f.BoolVar(&o.Fixed, "fixed", false, "never split the shards, so that programs built with an earlier release can open the table")
+	f.BoolVar(&o.Fixed, "fixed", false, "never split the shards, for programs that rely on their number")
 	f.StringVar(&o.RouteSeparator, "route-separator", "", "`text` that ends a key's route")
 	f.IntVar(&o.RouteDepth, "route-depth", 0, "`number` of separators in a route (default 1)")
 	f.Var(&history, "history", historyFlagHelp)
@@ -147,7 +142,6 @@ func (a *app) tableUpgradeCmd() *cobra.Command {
 	cmd.Long = `Upgrade lets the shards of a fixed table split and compact themselves. It copies nothing,
 and the table stays in use. If it is interrupted, repeat it. It cannot be undone.
 
-Programs and gateways built with an earlier release cannot use the table afterwards, so
-replace them first. Their source code needs no change unless it relies on the number of shards.`
+Programs need no change unless they rely on the number of shards.`
 	return cmd
 }

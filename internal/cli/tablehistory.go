@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shell"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -166,13 +165,4 @@ func (a *app) setFirstHistory(ctx context.Context, t *client.Table, name string,
 	cause, _ := advice.Split(err)
 	next := "run `tagma table compact " + shell.Operand(name, " --history "+shell.Word(history.text)+" --keyspace="+shell.Word(a.keyspace)) + "`"
 	return &client.Error{Outcome: client.OutcomeUnknown, Err: err, Next: next, Cause: "the table was created, but its history may not be set (" + cause + ")"}
-}
-
-// checkFirstHistory refuses a table with its own history before anything is created.
-func checkFirstHistory(ctx context.Context, c *client.Client) error {
-	limits, err := c.Limits(ctx)
-	if err == nil && !protocol.Has(limits.Protocol, protocol.TableHistories) {
-		return advice.Refuse("run `tagma upgrade`, or omit --history", "a table can have its own history only from protocol version %d on", protocol.TableHistories.Since())
-	}
-	return nil // a key that is confined to the table cannot ask
 }

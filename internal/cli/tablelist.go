@@ -115,7 +115,7 @@ func (a *app) tablesElsewhere(ctx context.Context) (tables []health.Keyspace) {
 func tablesOutside(ctx context.Context, v clusterView, keyspace string) (tables []health.Keyspace, unavailable []uint64) {
 	var members []health.Keyspace
 	for _, g := range health.ListKeyspaces(ctx, v.conn, v.Snapshot) {
-		if g.Err != nil && !errors.Is(g.Err, admin.ErrNoDirectory) {
+		if g.Err != nil {
 			unavailable = append(unavailable, g.Group)
 		}
 		for _, k := range g.Keyspaces {

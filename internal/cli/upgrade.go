@@ -52,8 +52,8 @@ the command again to see what it waits for.`,
 	cmd.MarkFlagsMutuallyExclusive("yes", "propose")
 	cmd.MarkFlagsMutuallyExclusive("to", "machine")
 	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error {
-		if cmd.Flags().Changed("to") && (to <= protocol.Oldest || to > protocol.Newest) {
-			return usage(fmt.Sprintf("give a version from %d to %d", protocol.V2, protocol.Newest), "this binary cannot enable protocol version %d", to)
+		if cmd.Flags().Changed("to") && (to < protocol.OldestServed || to > protocol.Newest) {
+			return usage("omit --to for the newest version", "this binary cannot enable protocol version %d", to)
 		}
 		if err := checkMachineFlag(cmd, machineVersion); err != nil {
 			return err
@@ -111,15 +111,13 @@ func checkMachineFlag(cmd *cobra.Command, version int) error {
 }
 
 // firstMachineVersion returns the Genesis.MachineVersion for init's flags.
-func (a *app) firstMachineVersion(cmd *cobra.Command, given, protocolVersion int) (int, error) {
+func (a *app) firstMachineVersion(cmd *cobra.Command, given int) (int, error) {
 	supported := protocol.MachineRangeOf(a.machine)
 	switch err := checkMachineFlag(cmd, given); {
 	case err != nil:
 		return 0, err
-	case given == 0 && protocol.Has(protocolVersion, protocol.MachineVersions):
-		given = supported.Newest
 	case given == 0:
-		given = supported.Oldest
+		given = supported.Newest
 	case a.machine != nil && !supported.Has(given):
 		return 0, usage("give one of those", "--machine is %d, and this program has %s", given, supported)
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -31,24 +30,6 @@ func TestExplainGivesTheRequestLimitOfTheManual(t *testing.T) {
 	want := input.Size(int(mebibytes * (1 << 20)))
 	if _, stdout, _ := tagma(t, "", "config", "explain"); !regexp.MustCompile(`(?m)^request +` + want + `,`).MatchString(stdout) {
 		t.Errorf("the manual allows a request %s, but config explain prints\n%s", want, stdout)
-	}
-	for founded := protocol.Oldest; founded <= protocol.Newest; founded++ {
-		s := requestSetting(founded)
-		namesOldLimit := strings.HasSuffix(s.Meaning, "2 MiB while the cluster runs protocol 1")
-		if !strings.HasPrefix(s.Value, want) || namesOldLimit != (founded == protocol.Oldest) {
-			t.Errorf("a cluster that was founded with protocol %d gets %+v", founded, s)
-		}
-	}
-}
-
-func TestExplainReadsTheFoundingProtocol(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "cluster")
-	if code, _, stderr := tagma(t, "", "init", "--dir", dir, "--nodes", "1", "--protocol", "1"); code != exitDone {
-		t.Fatal(stderr)
-	}
-	const want = "2 MiB while the cluster runs protocol 1"
-	if _, stdout, stderr := tagma(t, "", "config", "explain", "--dir", dir); !strings.Contains(stdout, want) {
-		t.Errorf("want %q, got\n%s%s", want, stdout, stderr)
 	}
 }
 

@@ -56,7 +56,7 @@ func newRouter(o Options) (*Router, error) {
 	if err := checkKeyspace([]byte(o.Keyspace)); err != nil {
 		return nil, err
 	}
-	identity, err := o.Key.Identity(o.Known.Epoch.Config.Cluster, o.Known.Protocol())
+	identity, err := o.Key.Identity(o.Known.Epoch.Config.Cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func newRouter(o Options) (*Router, error) {
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
 		groups: map[uint64]*Members{}, suspects: map[auth.PublicKey]bool{}, keyspaces: map[Binding]*Keyspace{},
 	}
-	r.Signer = o.Key.ForRequests(r.delegations.Load)
+	r.Signer = o.Key.ForRequests()
 	r.noteProtocol(o.Known.Protocol())
 	r.pool = pool{identity: identity, inbox: r.inbox, stalls: &r.stalls, override: maps.Clone(o.Addresses), event: o.Event, changed: r.linkChanged}
 	r.options.Known, r.options.Addresses, r.options.Coordinators = nil, r.pool.override, r.coordinators

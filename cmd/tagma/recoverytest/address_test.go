@@ -91,7 +91,7 @@ func TestAllAddressesChangeAtOnce(t *testing.T) {
 
 func TestNodeLearnsItsAddressAfterAnAbsence(t *testing.T) {
 	testenv.FullTier(t)
-	c := newCluster(t, 4, func(g *client.Genesis) { g.Protocol = 2 })
+	c := newCluster(t, 4, nil)
 	x, address := c.client("old"), testport.Address(t)
 	c.check(c.increment(x, "shop"))
 	file, err := os.Create(c.path("nodes.log"))
@@ -107,7 +107,6 @@ func TestNodeLearnsItsAddressAfterAnAbsence(t *testing.T) {
 	c.nodes.Start(0, node.Options{Log: log})
 	c.exits(2, "node 0 is at", "node set 3 --address "+c.nodes.Genesis.Nodes[0].Address)
 	c.exits(2, "one for each --address", "node set 2 3 --address "+address)
-	c.exits(1, "one node at a time", "node set 2 3 --address "+address+" --address "+testport.Address(t))
 	c.exits(0, "complete", "node set 3 --address "+address)
 
 	old, err := net.Listen("tcp", c.nodes.Genesis.Nodes[3].Address) // the new host does not have that address

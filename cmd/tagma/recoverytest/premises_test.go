@@ -15,7 +15,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/proxy"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -213,17 +212,6 @@ func TestDestroyedNodeReturnsOnlyWithANewKey(t *testing.T) {
 	c.tagma("node replace 4 --out fresh")
 	c.start("fresh")
 	testcluster.Until(c, "the new key to be active", func() bool { return current().Node(4).State == directory.Active })
-}
-
-func TestRecoverWarnsThatVersion3ReadmitsDestroyedKeys(t *testing.T) {
-	testenv.FullTier(t)
-	c := newCluster(t, 6, func(g *client.Genesis) {
-		twoGroups(g)
-		g.Protocol = protocol.V3
-	})
-	c.stop("old/node-[45]")
-	c.exits(0, "nodes [4 5] get seats again", "recover --destroyed 4,5 --propose recover.txt")
-	c.exits(0, "ended logins may return", "recover --destroyed 4,5 --accept-loss --propose lossy.txt")
 }
 
 // The replacement answers for node 4, but cannot promise that the lost key has stopped.

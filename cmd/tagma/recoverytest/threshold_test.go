@@ -20,14 +20,12 @@ import (
 	"github.com/tagma-db/tagma/node"
 )
 
-// TestRecoveryFollowsTheDirectory upgrades, resizes and governs a cluster, so that its
+// TestRecoveryFollowsTheDirectory resizes and governs a cluster, so that its
 // genesis is wrong about everything, and then rebuilds it in each way.
 func TestRecoveryFollowsTheDirectory(t *testing.T) {
 	testenv.FullTier(t)
-	c := newCluster(t, 1, func(g *client.Genesis) { g.Protocol, g.Operators = 1, make([]string, 3) })
+	c := newCluster(t, 1, func(g *client.Genesis) { g.Operators = make([]string, 3) })
 	c.check(c.increment(c.client("old"), "shop"))
-	c.exits(1, "tagma upgrade", "backup early")
-	c.tagma("upgrade --yes")
 	c.tagma("node add --address " + testport.Address(t))
 	c.start("old/node-1")
 	resize := sync.OnceFunc(func() { c.tagma("group resize 2 --wait --force") })

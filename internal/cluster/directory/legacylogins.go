@@ -19,7 +19,7 @@ func ParseLegacyLogins(value string) (accepted bool, _ error) {
 
 // LegacyLogins returns the setting in text form.
 func (x *PolicyExtension) LegacyLogins() Setting {
-	s := Setting{LegacyLoginsName, "on", "accept older clients' logins, which can be replayed. Turning it off ends all logins"}
+	s := Setting{LegacyLoginsName, "on", "accept logins that can be replayed. It can only be turned off, which ends all logins"}
 	if x.Logins.SingleUseOnly {
 		s.Value = "off"
 	}

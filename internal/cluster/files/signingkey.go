@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/transport"
 )
 
@@ -28,14 +27,11 @@ type Key interface {
 	InAgent() bool
 	// Check says why the agent does not offer the key. It asks for no signature.
 	Check() error
-	// CheckLength says why the key cannot sign a message of a length. It may cause a prompt.
-	CheckLength(length int) error
-	// Identity returns the key for links to a cluster that runs at least a protocol version. The first
-	// call for a cluster asks the agent to delegate to a temporary key, so make it before any timeout starts.
-	Identity(cluster wire.Digest, version int) (*transport.Identity, error)
-	// ForRequests returns the signer of requests. With an agent, that is an auth.Delegator which uses the
-	// temporary key whenever accepted says that the cluster has protocol.DelegatedRequests.
-	ForRequests(accepted func() bool) auth.Signer
+	// Identity returns the key for links to a cluster. The first call for a cluster asks the agent
+	// to delegate to a temporary key, so make it before any timeout starts.
+	Identity(cluster wire.Digest) (*transport.Identity, error)
+	// ForRequests returns the signer of requests. With an agent, that is an auth.Delegator.
+	ForRequests() auth.Signer
 	// Write stores the key, or the reference to it, in a directory that has none. Root gives the copy of a
 	// key file to nobody but that file's owner.
 	Write(dir string) error
@@ -82,11 +78,9 @@ func (privateKey) InAgent() bool { return false }
 
 func (privateKey) Check() error { return nil }
 
-func (privateKey) CheckLength(int) error { return nil }
+func (k privateKey) ForRequests() auth.Signer { return k }
 
-func (k privateKey) ForRequests(func() bool) auth.Signer { return k }
-
-func (k privateKey) Identity(wire.Digest, int) (*transport.Identity, error) {
+func (k privateKey) Identity(wire.Digest) (*transport.Identity, error) {
 	return transport.NewIdentity(k.private)
 }
 
@@ -134,9 +128,7 @@ func (k agentKey) Sign(statement []byte) []byte {
 
 func (k agentKey) Check() error { return k.agent.Check() }
 
-func (k agentKey) CheckLength(length int) error { return k.agent.CheckLength(length) }
-
-func (k agentKey) Identity(cluster wire.Digest, version int) (*transport.Identity, error) {
+func (k agentKey) Identity(cluster wire.Digest) (*transport.Identity, error) {
 	if err := k.agent.Check(); err != nil { // unlike a failed signature, this lets a command go on without the cluster
 		return nil, err
 	}
@@ -150,21 +142,15 @@ func (k agentKey) Identity(cluster wire.Digest, version int) (*transport.Identit
 		}
 		return t.Private, t.Delegation, nil
 	}
-	return transport.NewDelegatingIdentity(k.agent.ForHandshakes(), transport.Delegations{For: temporary, Expected: protocol.Has(version, protocol.DelegatedRequests)})
+	return transport.NewDelegatingIdentity(k.agent, transport.Delegations{For: temporary, Expected: true})
 }
 
-func (k agentKey) ForRequests(accepted func() bool) auth.Signer { return delegatingKey{k, accepted} }
+func (k agentKey) ForRequests() auth.Signer { return delegatingKey{k} }
 
-type delegatingKey struct {
-	agentKey
-	accepted func() bool
-}
+type delegatingKey struct{ agentKey }
 
 // Delegate implements auth.Delegator. A failure of the agent shows in Err.
 func (k delegatingKey) Delegate(cluster wire.Digest) (auth.Signer, *auth.Delegation) {
-	if !k.accepted() {
-		return nil, nil
-	}
 	t, err := k.agent.Temporary(cluster)
 	if err != nil {
 		return nil, nil

@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/pbft"
 )
@@ -24,8 +22,7 @@ const (
 	pollInterval  = 50 * time.Millisecond
 )
 
-// ErrNoDirectory is within the error of a call that needs protocol version 2.
-var ErrNoDirectory = errors.New("the cluster runs protocol version 1, which has no directory")
+var errUnreadable = client.Refuse("use the release of tagma that the nodes run", "the group's result cannot be decoded")
 
 // Conn is a connection to a cluster's control plane. It is safe for concurrent use.
 // A call ends at its context's deadline or, if there is none, after Options.Timeout.
@@ -110,31 +107,11 @@ func (c *Conn) bound(ctx context.Context) (context.Context, context.CancelFunc) 
 	return sshagent.WithTimeout(ctx, c.timeout)
 }
 
-// predatesDirectory reports whether group 0 says that it runs protocol 1.
-func (c *Conn) predatesDirectory(ctx context.Context) bool {
-	if protocol.Has(c.root.Genesis().Protocol, protocol.Directory) || c.share().Version > 0 {
-		return false
-	}
-	versions := c.plane.VersionsWithin(ctx, stragglerTime)
-	active := versions.Active()
-	if active == 0 { // fewer than f+1 have answered
-		for _, v := range versions {
-			active = max(active, v.Active)
-		}
-	}
-	return active == protocol.Oldest
-}
-
-func noDirectory() error { return client.Refuse("run `tagma upgrade`", "%w", ErrNoDirectory) }
-
 // Directory returns a directory that has every change completed before the call.
 // It needs a quorum of group 0.
 func (c *Conn) Directory(ctx context.Context) (*directory.Snapshot, error) {
 	ctx, cancel := c.bound(ctx)
 	defer cancel()
-	if c.predatesDirectory(ctx) {
-		return nil, noDirectory()
-	}
 	current, err := decodeResult(c.plane.Read(ctx, control.EncodeOp(0, &control.Version{})))
 	if err != nil {
 		return nil, cmp.Or(Interrupted(ctx), err)
@@ -155,13 +132,10 @@ func (c *Conn) Directory(ctx context.Context) (*directory.Snapshot, error) {
 }
 
 // Latest returns the newest certified directory that a reachable node has. It needs no
-// quorum. On protocol 1 it returns version 0, which lists the nodes of the genesis.
+// quorum.
 func (c *Conn) Latest(ctx context.Context) (*directory.Snapshot, error) {
 	ctx, cancel := c.bound(ctx)
 	defer cancel()
-	if c.predatesDirectory(ctx) {
-		return c.share(), nil
-	}
 	s, answers := c.fetch(ctx, ^uint64(0))
 	if answers == 0 {
 		return nil, cmp.Or(Interrupted(ctx), c.plane.Unreachable())
@@ -233,9 +207,6 @@ func (c *Conn) Ask(ctx context.Context, n route.Node, group uint64, m control.Me
 
 // Do has a group order an operation. A refusal is returned in the result and as a client.Error.
 func (c *Conn) Do(ctx context.Context, group uint64, op control.Op) (control.Result, error) {
-	if c.predatesDirectory(ctx) {
-		return control.Result{}, noDirectory()
-	}
 	return decodeResult(c.Order(ctx, group, op))
 }
 
@@ -258,7 +229,7 @@ func decodeResult(raw []byte, err error) (r control.Result, _ error) {
 	case err != nil:
 		return r, err
 	case codec.Decode(raw, &r) != nil:
-		return control.Result{}, noDirectory()
+		return control.Result{}, errUnreadable
 	}
 	return r, refusal(r.Refusal)
 }

@@ -8,17 +8,13 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // ErrConfined is within the error of Events for a client that is confined to keyspaces.
 var ErrConfined = errors.New("a client key that is confined to keyspaces cannot read the cluster's history")
 
-// Events returns a page of the history of the cluster with directory s. It needs a quorum of group 0.
-func (c *Conn) Events(ctx context.Context, s *directory.Snapshot, q directory.EventQuery) (page directory.EventPage, _ error) {
-	if !protocol.Has(s.Protocol(), protocol.History) && s.Upgrade == nil {
-		return page, client.Refuse("run `tagma upgrade`", "this cluster's protocol version keeps no history")
-	}
+// Events returns a page of the cluster's history. It needs a quorum of group 0.
+func (c *Conn) Events(ctx context.Context, q directory.EventQuery) (page directory.EventPage, _ error) {
 	raw, err := c.plane.Read(ctx, control.EncodeOp(0, &control.ListEvents{EventQuery: q}))
 	if err == nil {
 		err = codec.Decode(raw, &page)

@@ -12,9 +12,6 @@ import (
 )
 
 func (c *Conn) listPage(ctx context.Context, group uint64, q *control.ListKeyspaces) (control.KeyspacePage, error) {
-	if c.predatesDirectory(ctx) {
-		return control.KeyspacePage{}, noDirectory()
-	}
 	raw, err := c.Group(group).ControlPlane().Read(ctx, control.EncodeOp(group, q))
 	if err != nil {
 		return control.KeyspacePage{}, err
@@ -67,7 +64,7 @@ func (c *Conn) Restore(ctx context.Context, group uint64, op control.Op) (r cont
 		return r, err
 	}
 	if codec.Decode(raw, &r) != nil {
-		return control.RestoreResult{}, client.Refuse("wait until `tagma upgrade` is complete", "group %d cannot restore single keyspaces yet", group)
+		return control.RestoreResult{}, errUnreadable
 	}
 	return r, nil
 }

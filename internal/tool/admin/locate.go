@@ -23,7 +23,7 @@ func Locate(ctx context.Context, dir string, moved []directory.NodeAddress) (fou
 	if errKnown != nil || errKey != nil {
 		return nil
 	}
-	identity, err := key.Identity(g.ID(), known.Protocol())
+	identity, err := key.Identity(g.ID())
 	if err != nil {
 		return nil
 	}

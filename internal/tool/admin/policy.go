@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 )
 
@@ -35,9 +34,9 @@ func (c *Conn) WithPolicies(ctx context.Context, s *directory.Snapshot) *directo
 }
 
 // WithPolicy returns a group's row with the newest policy that f+1 of its members confirm.
-// From protocol 3 on, the directory's record of that number may lag for good.
+// The directory's record of that number may lag for good.
 func (c *Conn) WithPolicy(ctx context.Context, s *directory.Snapshot, g *directory.Group) *directory.Group {
-	if !protocol.Has(s.Protocol(), protocol.PolicyChanges) || g.Status.Number == 0 || g.Condemned() || g.Status.Policy >= s.Policy.Number {
+	if g.Status.Number == 0 || g.Condemned() || g.Status.Policy >= s.Policy.Number {
 		return g
 	}
 	c.mu.Lock()

@@ -31,7 +31,7 @@ func (c *Conn) ProbeThrough(ctx context.Context, relays []Relay, wanted map[auth
 	if err != nil {
 		return nil, err
 	}
-	p := newRelayedProbe(c.root.Config().Cluster, c.key.ForRequests(c.acceptsDelegations), wanted)
+	p := newRelayedProbe(c.root.Config().Cluster, c.key.ForRequests(), wanted)
 	inbox, packets := transport.NewInbox(0), map[*transport.Link][][]byte{}
 	defer inbox.Close()
 	for _, r := range relays {

@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // ProposalLifetime is how long a proposal in a file can collect signatures, unless its author chooses.
@@ -51,19 +50,13 @@ func WriteProposal(ctx context.Context, path string, p *directory.Proposal) erro
 // That need not be the result of the request. The signatures are all the authority that a proposal
 // needs, so any replica that has seen it can submit it, before the request or after its failure.
 func (c *Conn) Submit(ctx context.Context, p *directory.Proposal) error {
-	before := c.share()
-	if members, err := c.submitters(ctx, before, p); err != nil {
-		return err
-	} else if len(members) > 0 {
-		return c.submitThroughMembers(ctx, members, before, p)
-	}
 	if directory.UpgradeOf(p.Command) != nil {
-		return c.settle(ctx, before, p, c.plane.Enable(ctx, p))
+		return c.settle(ctx, p, c.plane.Enable(ctx, p))
 	}
 	return outcome.Atomic(ctx, func(ctx context.Context) error {
-		r, err := c.Do(ctx, 0, &control.Submit{Proposal: *p, Quiet: protocol.Has(before.Protocol(), protocol.PolicyChanges)})
-		if err == nil || r.Refusal != "" || client.Unknown(err) || errors.Is(err, ErrNoDirectory) || errors.Is(err, client.ErrDenied) {
-			return c.settle(ctx, before, p, err)
+		r, err := c.Do(ctx, 0, &control.Submit{Proposal: *p, Quiet: true})
+		if err == nil || r.Refusal != "" || client.Unknown(err) || errors.Is(err, client.ErrDenied) {
+			return c.settle(ctx, p, err)
 		}
 		cause, _ := advice.Split(err)
 		return undecided(err, cause+"; a node that has received the proposal can submit it until it expires")
@@ -71,12 +64,12 @@ func (c *Conn) Submit(ctx context.Context, p *directory.Proposal) error {
 }
 
 // settle returns the result of a proposal whose request has ended with err.
-func (c *Conn) settle(ctx context.Context, before *directory.Snapshot, p *directory.Proposal, err error) error {
+func (c *Conn) settle(ctx context.Context, p *directory.Proposal, err error) error {
 	ran := errors.Is(err, directory.ErrSubmitted)
 	if !ran && !errors.Is(err, directory.ErrOutdated) {
 		return err
 	}
-	page, unread := c.Events(ctx, before, directory.EventQuery{Kinds: 1 << directory.EventCommand, Limit: directory.MaxEventsListed})
+	page, unread := c.Events(ctx, directory.EventQuery{Kinds: 1 << directory.EventCommand, Limit: directory.MaxEventsListed})
 	at := slices.IndexFunc(page.Events, func(e directory.Event) bool { return e.MayRecord(p) })
 	switch {
 	case unread != nil:

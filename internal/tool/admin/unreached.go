@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
@@ -42,20 +41,4 @@ func (c *Conn) Unreached(ctx context.Context, from route.Node, group uint64, oth
 			return unreached
 		}
 	}
-}
-
-// UnreachedThrough is Unreached for a member whose build lacks protocol.LinkReports. It uses that
-// member as a coordinator, which costs a connection and signatures, and does not work with a node's key.
-func (c *Conn) UnreachedThrough(ctx context.Context, from route.Node, group uint64, others []route.Node, wait time.Duration) []route.Node {
-	ctx, cancel := sshagent.WithTimeout(ctx, wait)
-	defer cancel()
-	wanted := map[auth.PublicKey]bool{from.Key: true}
-	for _, n := range others {
-		wanted[n.Key] = true
-	}
-	alive, err := c.ProbeThrough(ctx, []Relay{{Node: from, Groups: []uint64{group}}}, wanted)
-	if err != nil || !alive[from.Key] {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(others), func(n route.Node) bool { return alive[n.Key] })
 }

@@ -19,9 +19,8 @@ const (
 )
 
 // View returns the best directory available: the current one, else the newest that a
-// node has, else the one on disk. The warning is empty only in the first case. Under
-// protocol 1 the view has the current members. It fails only if the key is refused or
-// ctx is cancelled.
+// node has, else the one on disk. The warning is empty only in the first case.
+// It fails only if the key is refused or ctx is cancelled.
 func (c *Conn) View(ctx context.Context) (_ *directory.Snapshot, warning string, _ error) {
 	switch _, err := c.Latest(ctx); {
 	case errors.Is(err, client.ErrDenied):
@@ -35,7 +34,7 @@ func (c *Conn) View(ctx context.Context) (_ *directory.Snapshot, warning string,
 		return nil, "", err
 	}
 	s := *c.share()
-	if s.Version == 0 {
+	if s.Version == 0 { // the epochs on disk may be newer than the genesis
 		root := *s.Groups[0]
 		root.Seats.Members = c.root.ControlPlane().Members()
 		s.Groups, s.Nodes = append([]*directory.Group{&root}, s.Groups[1:]...), slices.Clone(s.Nodes)
@@ -49,9 +48,6 @@ func (c *Conn) View(ctx context.Context) (_ *directory.Snapshot, warning string,
 
 // confirm fetches the current directory, unless too few of group 0 are connected.
 func (c *Conn) confirm(ctx context.Context) bool {
-	if c.predatesDirectory(ctx) {
-		return true
-	}
 	probing, cancel := sshagent.WithTimeout(ctx, stragglerTime)
 	defer cancel()
 	up := slices.DeleteFunc(c.root.Probe(probing), func(p client.Probe) bool { return !p.Connected && p.Failure != "" })

@@ -31,6 +31,6 @@ func (c *connection) events(r *http.Request) (page eventPage, err error) {
 		return page, err
 	}
 	page.Kinds = directory.EventKindNames()
-	page.History, err = health.ReadHistory(r.Context(), c.admin, v.Snapshot, f)
+	page.History, err = health.ReadHistory(r.Context(), c.admin, f)
 	return page, err
 }

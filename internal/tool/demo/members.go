@@ -80,14 +80,7 @@ func (d *Demo) keyRetired(dir string) (retired bool) {
 
 // currentMember returns the node that now has a key. The id is -1 if there is none.
 func currentMember(known *directory.Copy, key auth.PublicKey) (id int, address string) {
-	n, members := known.NodeOf(key), known.Epoch.Members
-	if known.Version == 0 && len(known.Nodes) == len(members.Nodes) { // protocol 1 records replacements only in its epochs
-		if seat := slices.Index(members.Keys(), key); seat >= 0 && n == nil {
-			return seat, members.Nodes[seat].Address
-		} else if seat < 0 {
-			return -1, ""
-		}
-	}
+	n := known.NodeOf(key)
 	if n == nil || n.Key != key {
 		return -1, ""
 	}

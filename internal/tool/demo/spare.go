@@ -99,7 +99,7 @@ func (n *narrator) tell(ctx context.Context, since time.Time) {
 	if err != nil {
 		return
 	}
-	h, err := health.ReadHistory(ctx, n.conn, s, health.EventFilter{Kinds: 1<<directory.EventConviction | 1<<directory.EventGroup, After: n.seen, Since: since})
+	h, err := health.ReadHistory(ctx, n.conn, health.EventFilter{Kinds: 1<<directory.EventConviction | 1<<directory.EventGroup, After: n.seen, Since: since})
 	if err != nil {
 		return
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -41,16 +40,14 @@ func TestTwoNamesForOneAddress(t *testing.T) {
 func TestFixForACrowdedHost(t *testing.T) {
 	for _, c := range []struct {
 		hosts     string
-		version   int
 		rebalance bool
 		fix       string
 	}{
-		{"aabcc", protocol.V8, true, "tagma node add"},
-		{"aabcd", protocol.V7, true, "tagma upgrade"},
-		{"aabcd", protocol.V8, false, "tagma config set rebalance on"},
-		{"aabcd", protocol.V8, true, "tagma group ls"},
+		{"aabcc", true, "tagma node add"},
+		{"aabcd", false, "tagma config set rebalance on"},
+		{"aabcd", true, "tagma group ls"},
 	} {
-		g := health.Group{N: 4, F: 1, Quorum: 3, Protocol: c.version, Replicas: []health.Replica{{ID: 0}, {ID: 1}, {ID: 2}, {ID: 3}}}
+		g := health.Group{N: 4, F: 1, Quorum: 3, Replicas: []health.Replica{{ID: 0}, {ID: 1}, {ID: 2}, {ID: 3}}}
 		e := examination{Facts: Facts{Rebalance: c.rebalance, Status: health.Report{Groups: []health.Group{g}}}}
 		for id, host := range c.hosts {
 			e.Status.Nodes = append(e.Status.Nodes, health.Node{ID: id, Address: fmt.Sprintf("%c:%d", host, id), State: directory.Active.String()})

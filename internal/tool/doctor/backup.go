@@ -7,10 +7,7 @@ import (
 
 func (e *examination) backup() string {
 	fix := e.command("backup DIR --incremental")
-	switch {
-	case !e.RecordsBackups:
-		return "the cluster records backups only after `tagma upgrade`"
-	case e.LastBackup.IsZero():
+	if e.LastBackup.IsZero() {
 		e.found(Note, fix, "the cluster has no record of a backup")
 		return "none is recorded"
 	}

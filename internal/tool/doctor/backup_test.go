@@ -12,11 +12,10 @@ func TestAgeOfTheLastBackup(t *testing.T) {
 		want    Severity
 		summary string
 	}{
-		{Facts{}, OK, "the cluster records backups only after `tagma upgrade`"},
-		{Facts{RecordsBackups: true}, Note, "none is recorded"},
-		{Facts{RecordsBackups: true, LastBackup: now.Add(-26 * time.Hour)}, OK, "the last backup is 26h0m0s old"},
-		{Facts{RecordsBackups: true, LastBackup: now.Add(-27 * time.Hour)}, Problem, "the last backup is 27h0m0s old"},
-		{Facts{RecordsBackups: true, LastBackup: now, DamagedFiles: 1}, Problem, "the last backup is 0s old, and earlier ones are damaged"},
+		{Facts{}, Note, "none is recorded"},
+		{Facts{LastBackup: now.Add(-26 * time.Hour)}, OK, "the last backup is 26h0m0s old"},
+		{Facts{LastBackup: now.Add(-27 * time.Hour)}, Problem, "the last backup is 27h0m0s old"},
+		{Facts{LastBackup: now, DamagedFiles: 1}, Problem, "the last backup is 0s old, and earlier ones are damaged"},
 	} {
 		c.facts.Time = now
 		e := &examination{Facts: c.facts, limits: DefaultLimits()}

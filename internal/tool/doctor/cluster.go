@@ -203,7 +203,7 @@ func (e *examination) history() string {
 			health.DescribeKeyspace(unchecked[0].Name), unchecked[0].Error, len(unchecked))
 	}
 	if !e.AllKeyspaces {
-		e.found(Note, e.command("keyspace ls"), "keyspaces may be missing: the check covers the %d largest, and needs protocol 2 and a quorum", maxKeyspaces)
+		e.found(Note, e.command("keyspace ls"), "keyspaces may be missing: the check covers the %d largest, and needs a quorum", maxKeyspaces)
 	}
 	return fmt.Sprintf("keyspaces checked: %d; most uncompacted revisions: %d", len(e.Histories), longest)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
@@ -35,12 +34,12 @@ type Facts struct {
 	AgreedTimes  []health.AgreedTime `json:"agreed_times"`
 	TimesRead    time.Time           `json:"times_read"` // local time after reading AgreedTimes
 
-	RecordsBackups bool      `json:"records_backups"`
+	RecordsBackups bool      `json:"records_backups"` // always true
 	LastBackup     time.Time `json:"last_backup,omitzero"`
 	DamagedFiles   int       `json:"damaged_backup_files,omitempty"`
 	AllRestores    bool      `json:"all_restores"` // none is missing from Status
 
-	KeepsLiars bool `json:"keeps_liars"` // the cluster has convictions, and their removal is off
+	KeepsLiars bool `json:"keeps_liars"` // the setting remove-liars is off
 
 	PendingMachine int `json:"pending_machine,omitempty"` // the machine version of an upgrade that is under way
 
@@ -49,7 +48,7 @@ type Facts struct {
 
 	Security Security `json:"security"`
 
-	Locks []GroupLocks `json:"locks"` // nil before protocol 3
+	Locks []GroupLocks `json:"locks"`
 
 	Aliases []Alias `json:"aliases,omitempty"`
 
@@ -77,7 +76,7 @@ type Source struct {
 	Directory *directory.Snapshot // from Conn.View
 	Client    *client.Client      // for reading revisions; nil if there is no client key
 	User      string
-	Keyspace  string        // checked besides the largest, which protocol 1 cannot list
+	Keyspace  string        // checked besides the largest
 	Timeout   time.Duration // of each query
 
 	OperatorKeyFile string // the private key of an operator, if the examined directory has one
@@ -87,10 +86,10 @@ type Source struct {
 func Collect(ctx context.Context, src Source) Facts {
 	s := src.Directory
 	f := Facts{Time: time.Now(), Demo: src.Conn.Genesis().Demo, Renewal: s.Head.Renewal, Rebalance: s.Policy.Settings.Rebalance != 0}
-	if f.RecordsBackups = s.RecordsBackups(); s.LastBackup != nil {
+	if f.RecordsBackups = true; s.LastBackup != nil {
 		f.LastBackup, f.DamagedFiles = time.UnixMilli(s.LastBackup.Time), s.LastBackup.DamagedFiles()
 	}
-	f.KeepsLiars = protocol.Has(s.Protocol(), protocol.Convictions) && !s.Removals.Enabled
+	f.KeepsLiars = !s.Removals.Enabled
 	if s.Upgrading() {
 		f.PendingMachine = s.Upgrade.Machine
 	}
@@ -111,7 +110,7 @@ func Collect(ctx context.Context, src Source) Facts {
 	f.TimesRead = time.Now()
 	f.Locks = askLocks(ctx, src, f.Vitals, min(src.Timeout, client.DefaultTimeout))
 	f.Security = securityOf(src, health.AskAudits(ctx, src.Conn, s, f.Vitals, min(src.Timeout, client.DefaultTimeout)))
-	f.Traffic = health.MeasureLinks(ctx, src.Conn, countingNodes(s, f), min(src.Timeout, client.DefaultTimeout))
+	f.Traffic = health.MeasureLinks(ctx, src.Conn, answeringNodes(s, f.Vitals), min(src.Timeout, client.DefaultTimeout))
 	f.Status.Restores, f.AllRestores = health.UnfinishedRestores(ctx, src.Conn, s, f.Status.Groups, src.Timeout)
 	f.Aliases = findAliases(ctx, f.Status.Nodes, net.DefaultResolver.LookupNetIP, min(src.Timeout, client.DefaultTimeout))
 	listing.Wait()

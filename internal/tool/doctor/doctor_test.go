@@ -45,11 +45,11 @@ func (almostFull) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: 7 << 30, TotalBytes: 100 << 30}, nil
 }
 
-// neglectedCluster is a year old, was never upgraded, has two nodes in one zone, and node 3
+// neglectedCluster is a year old, has two nodes in one zone, and node 3
 // is down. Node 1 is short of disk space, and node 2 syncs slowly once it has started.
 func neglectedCluster(t *testing.T, syncTime time.Duration) client.Options {
 	g := testcluster.Genesis(4)
-	g.Created, g.Protocol, g.Renewal, g.Operators = time.Now().Add(-365*24*time.Hour).Format(time.RFC3339), 1, true, nil
+	g.Created, g.Renewal, g.Operators = time.Now().Add(-365*24*time.Hour).Format(time.RFC3339), true, nil
 	for id, zone := range []string{"east", "east", "west", "north"} {
 		g.Nodes[id].Zone = zone
 	}
@@ -83,9 +83,6 @@ func TestPlantedFaultsAreNamed(t *testing.T) {
 		s, _, err := conn.View(t.Context())
 		check(t, err)
 		facts := Collect(t.Context(), Source{Conn: conn, Directory: s, Client: c, Keyspace: client.DefaultKeyspace, Timeout: o.Timeout})
-		if facts.AllKeyspaces {
-			t.Fatal("the facts claim all keyspaces, which protocol 1 cannot list")
-		}
 		if v := facts.Vitals[0]; v != nil {
 			v.ClockMillis += 3000 // nodes in one process share a clock
 		}
@@ -98,7 +95,6 @@ func TestPlantedFaultsAreNamed(t *testing.T) {
 			`clock skew: the clock of node 0 is .* ahead of .* => timedatectl`,
 			`disk space: node 1 has 7.0 GiB \(7%\).* => tagma defrag`,
 			`sync time: node 2 takes .* => iostat .* node 2`,
-			`versions: the cluster runs protocol 1.* => tagma upgrade --dir 'my shop'`,
 			`key age: the key of nodes 0, 1, 2 and 3 is up to 365 days old => .* --renew`,
 			`history: keyspace "default" has 7 uncompacted revisions => tagma compaction 10 --keyspace=default`,
 			`placement: zone "east" .* => tagma group resize 6`,

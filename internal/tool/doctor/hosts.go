@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -58,12 +57,10 @@ func (e *examination) agreedTime() string {
 	}
 	latest := slices.MaxFunc(e.AgreedTimes, func(a, b health.AgreedTime) int { return a.Time.Compare(b.Time) })
 	if ahead > 0 {
-		fix, harm := "timedatectl timesync-status  # on each host, to find what set the clocks ahead", "the times in receipts stand still, and reads with --max-age may fail"
-		if slices.ContainsFunc(e.Status.Groups, func(g health.Group) bool { return g.Protocol > 0 && !protocol.Has(g.Protocol, protocol.ClockRecovery) }) {
-			fix, harm = e.upgrade()+"; protocol 3 recovers from this", "leases do not expire, and moves and evictions wait"
-		}
-		e.found(Problem, fix, "the agreed time of group %d is %v ahead of the nodes' clocks, and cannot go back: until %s, %s",
-			latest.Group, latest.Time.Sub(now).Round(time.Second), latest.Time.Format(time.RFC3339), harm)
+		e.found(Problem, "timedatectl timesync-status  # on each host, to find what set the clocks ahead",
+			"the agreed time of group %d is %v ahead of the nodes' clocks, and cannot go back: "+
+				"until %s, the times in receipts stand still, and reads with --max-age may fail",
+			latest.Group, latest.Time.Sub(now).Round(time.Second), latest.Time.Format(time.RFC3339))
 	}
 	return fmt.Sprintf("%d of %d checked groups are ahead of the clocks", ahead, len(e.AgreedTimes))
 }

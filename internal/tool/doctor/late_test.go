@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -65,22 +64,12 @@ func delayingProxy(t *testing.T, target string, there, back time.Duration) strin
 	return listener.Addr().String()
 }
 
-// Whatever the other nodes send to node 3 arrives later than the time bound allows. Under
-// protocol 2 it then refuses to vote, and under later ones it only votes late.
+// Whatever the other nodes send to node 3 arrives later than the time bound allows. It then votes late.
 func TestReplicaBehindASlowLinkIsNotToldToFixItsClock(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
-	for version, reason := range map[int]string{protocol.V2: "no clock skew", protocol.Newest: "operations in time"} {
-		t.Run(fmt.Sprint("protocol ", version), func(t *testing.T) {
-			t.Parallel()
-			surveyBehindASlowLink(t, version, reason)
-		})
-	}
-}
-
-func surveyBehindASlowLink(t *testing.T, version int, reason string) {
 	g := testcluster.Genesis(4)
-	g.Protocol, g.Settings = version, map[string]string{"view-timeout": "30s"}
+	g.Settings = map[string]string{"view-timeout": "30s"}
 	c := testcluster.Create(t, g)
 	delay := time.Duration(message.Defaults().TimeBound+100) * time.Millisecond
 	addresses := [2]map[int]string{{3: delayingProxy(t, g.Nodes[3].Address, delay, 0)}, {}} // for the others, and for node 3
@@ -94,7 +83,7 @@ func surveyBehindASlowLink(t *testing.T, version int, reason string) {
 	testcluster.Await(t, func() error { // until it has joined
 		s, _, err := conn.View(t.Context())
 		check(t, err)
-		if r := health.Survey(t.Context(), conn, s, client.DefaultTimeout).Groups[0].Replicas[3]; r.Verdict != health.Slow || !strings.Contains(r.Reason, reason) {
+		if r := health.Survey(t.Context(), conn, s, client.DefaultTimeout).Groups[0].Replicas[3]; r.Verdict != health.Slow || !strings.Contains(r.Reason, "operations in time") {
 			return fmt.Errorf("node 3 is %s: %s", r.Verdict, r.Reason)
 		}
 		return nil

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -17,18 +16,9 @@ const (
 	maxNamedPeers  = 8
 )
 
-// countingNodes returns the nodes that answer and whose builds count their traffic. Older
-// builds would leave the question unanswered until it times out.
-func countingNodes(s *directory.Snapshot, f Facts) []*directory.Node {
-	recent := map[int]bool{}
-	for _, g := range f.Status.Groups {
-		for _, r := range g.Replicas {
-			recent[r.ID] = recent[r.ID] || protocol.Has(r.Supported, protocol.Diagnostics)
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool {
-		return f.Vitals[n.ID] == nil || !recent[n.ID] && (!protocol.Has(s.Protocol(), protocol.Diagnostics) || !s.Supports(n))
-	})
+// answeringNodes returns the nodes that have reported their vitals.
+func answeringNodes(s *directory.Snapshot, vitals health.VitalsByNode) []*directory.Node {
+	return slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool { return vitals[n.ID] == nil })
 }
 
 // links names the saturated links. Nobody can verify a node's figures, so each finding is its claim.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -53,12 +52,11 @@ func TestWaitsForTheCPUGetANote(t *testing.T) {
 	}
 }
 
-func TestReleasedNodesAreNotAskedForTheirTraffic(t *testing.T) {
+func TestSilentNodesAreNotAskedForTheirTraffic(t *testing.T) {
 	f := healthyFacts()
-	f.Status.Groups[0].Replicas[1].Supported = protocol.V2
 	delete(f.Vitals, 3)
 	s := &directory.Snapshot{Policy: &directory.Policy{}, Nodes: []*directory.Node{{ID: 0}, {ID: 1}, {ID: 2}, {ID: 3}}}
-	if got := countingNodes(s, f); len(got) != 2 || got[0].ID != 0 || got[1].ID != 2 {
-		t.Errorf("got %v, want nodes 0 and 2", got)
+	if got := answeringNodes(s, f.Vitals); len(got) != 3 || got[2].ID != 2 {
+		t.Errorf("got %v, want nodes 0 to 2", got)
 	}
 }

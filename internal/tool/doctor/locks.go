@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -24,13 +23,9 @@ type GroupLocks struct {
 	Locks   []control.Lock `json:"locks"`   // oldest first
 }
 
-// askLocks asks the nodes that are known to answer. Before protocol 3 there are no locks, and
-// nodes may drop the question.
+// askLocks asks the nodes that are known to answer.
 func askLocks(ctx context.Context, src Source, answering health.VitalsByNode, timeout time.Duration) []GroupLocks {
 	s := src.Directory
-	if !protocol.Has(s.Protocol(), protocol.Transactions) {
-		return nil
-	}
 	return health.EachGroup(s.LiveGroups(), func(g *directory.Group) GroupLocks {
 		ctx, cancel := sshagent.WithTimeout(ctx, timeout)
 		defer cancel()
@@ -73,9 +68,6 @@ func agreedLocks(group uint64, weak int, answers []*control.Locks) GroupLocks {
 }
 
 func (e *examination) locks() string {
-	if e.Locks == nil {
-		return "the cluster has transactions across keyspaces only after `tagma upgrade`"
-	}
 	oldest, checked, blocked := time.Duration(-1), 0, map[uint64][]string{} // by the group that lacks a quorum
 	for _, g := range e.Locks {
 		if g.Checked {

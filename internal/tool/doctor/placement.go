@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -66,10 +65,7 @@ func (e *examination) spread(kind health.DomainKind, flag string) {
 
 // spreadOverHosts is the fix for a cluster that has enough hosts.
 func (e *examination) spreadOverHosts() string {
-	switch version := e.Status.Groups[0].Protocol; {
-	case version != 0 && !protocol.Has(version, protocol.HostDomains):
-		return e.command("upgrade") + "  # groups then spread over the hosts"
-	case !e.Rebalance:
+	if !e.Rebalance {
 		return e.command("config set rebalance on")
 	}
 	return e.command("group ls") + "  # shows what the planner does; each host needs a node that is up and has room"

@@ -17,7 +17,7 @@ type Quota struct {
 	Reached bool   `json:"reached"`
 }
 
-// quotas names the shared quotas that refuse writes, which the errors of etcd's and older clients
+// quotas names the shared quotas that refuse writes, which the errors of etcd's clients
 // cannot. Each is only a note, because the operators may want a tenant to stay at its limit.
 func (e *examination) quotas() string {
 	for _, q := range e.Quotas {

@@ -46,14 +46,6 @@ func TestMissingLinkIsNamed(t *testing.T) {
 	conn := testcluster.Admin(t, c.Options)
 	awaitDiagnosis(t, conn, `^degraded, can lose 0: .* nodes 1 and 2 .*\nreachability: the link between nodes 1 and 2 is missing.*\n$`)
 
-	s, err := conn.Latest(t.Context())
-	check(t, err)
-	members := admin.Voters(s.Group(0))
-	testcluster.Until(t, "the probe for released nodes finds the same link", func() bool {
-		missed := conn.UnreachedThrough(t.Context(), members[1], 0, members, time.Second)
-		return len(missed) == 1 && missed[0].ID == 2
-	})
-
 	c.Stop(2)
 	c.Start(2, node.Options{}) // one connection carries both directions
 	awaitDiagnosis(t, conn, `^healthy, can lose 1: \n$`)

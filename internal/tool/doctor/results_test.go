@@ -45,9 +45,5 @@ func TestAgreedTime(t *testing.T) {
 		if got.Result != c.want || c.want == Problem && !strings.Contains(got.Findings[0].Text, "group 3 is "+(c.agreed-c.clocks).String()+" ahead") {
 			t.Errorf("%+v: %+v", c, got)
 		}
-		f.Status.Groups[0].Protocol = 2
-		if old := result(f, "agreed time"); c.want == Problem && (!strings.Contains(old.Findings[0].Fix, "upgrade") || strings.Contains(got.Findings[0].Fix, "upgrade")) {
-			t.Errorf("%+v: only protocol 2 needs an upgrade: %+v, %+v", c, old, got)
-		}
 	}
 }

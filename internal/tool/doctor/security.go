@@ -7,7 +7,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // Security is what can be seen of the checklist in docs/operating/deploy.md.
@@ -16,8 +15,8 @@ type Security struct {
 	Threshold       int      `json:"threshold"`
 	OperatorKeyFile string   `json:"operator_key_file,omitempty"` // on this host
 	Unconfined      []string `json:"unconfined,omitempty"`        // clients that may write to every keyspace
-	EndlessLogins   bool     `json:"endless_logins"`              // although the protocol has login-ttl
-	LegacyLogins    bool     `json:"legacy_logins"`               // are accepted, although the protocol can refuse them
+	EndlessLogins   bool     `json:"endless_logins"`              // login-ttl is not set
+	LegacyLogins    bool     `json:"legacy_logins"`               // are accepted
 
 	Audits map[int]control.Audit `json:"audits,omitempty"` // by the nodes that have answered
 
@@ -27,8 +26,8 @@ type Security struct {
 func securityOf(src Source, audits map[int]control.Audit) Security {
 	s := src.Directory
 	x := Security{Operators: len(s.Head.Operators), Threshold: s.Head.Threshold, OperatorKeyFile: src.OperatorKeyFile, Audits: audits,
-		EndlessLogins: protocol.Has(s.Protocol(), protocol.LoginExpiry) && s.Policy.Logins.TTLMillis == 0,
-		LegacyLogins:  protocol.Has(s.Protocol(), protocol.SingleUseLogins) && !s.Policy.Logins.SingleUseOnly}
+		EndlessLogins: s.Policy.Logins.TTLMillis == 0,
+		LegacyLogins:  !s.Policy.Logins.SingleUseOnly}
 	for _, c := range s.Policy.Clients {
 		if (len(c.Keyspaces) == 0 || slices.Contains(c.Keyspaces, "*")) && c.Has(directory.Write) {
 			x.Unconfined = append(x.Unconfined, c.Name)
@@ -60,7 +59,7 @@ func (e *examination) security() string {
 		e.found(Note, e.command("config set login-ttl DURATION")+"  # ends the present logins", "users' logins never expire")
 	}
 	if x.LegacyLogins {
-		e.found(Note, e.command("config set legacy-logins off --propose FILE")+"  # once all clients run this release; submitting it ends the present logins", "the logins of older clients are accepted, and can be replayed")
+		e.found(Note, e.command("config set legacy-logins off --propose FILE")+"  # submitting it ends the present logins", "legacy logins are accepted, and can be replayed")
 	}
 	e.auditLogs()
 	return fmt.Sprintf("open items of the production checklist: %d; encryption of disks and backups is not checked", len(e.findings))

@@ -118,7 +118,7 @@ func (im *Importer) copyLeases(ctx context.Context, leases pb.LeaseClient) error
 		ttls[lease.ID] = im.ttls[lease.ID]
 	}
 	im.ttls = ttls
-	return im.leases.mirror(ctx, ttls, im.planner.weight)
+	return im.leases.mirror(ctx, ttls, im.planner.keysOf)
 }
 
 // learnTTL asks the source for the TTL of a lease that is not in im.ttls.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -88,7 +87,7 @@ func (im *Importer) Restore(ctx context.Context, s *Snapshot, skipHistory bool) 
 		err = im.flush(ctx, s.Revision)
 	}
 	if err == nil {
-		err = im.leases.mirror(ctx, s.Leases, im.planner.weight)
+		err = im.leases.mirror(ctx, s.Leases, im.planner.keysOf)
 	}
 	if err == nil && floor > 0 {
 		err = im.execute(ctx, kv.Compact{Revision: floor}, kv.CodeCompacted)
@@ -160,15 +159,12 @@ func (im *Importer) add(ctx context.Context, events []kv.Event) error {
 		return err
 	}
 	revision, size := events[0].KV.Mod, replaySize(events...)
-	full := im.batchSize+size > batchBytes
-	for id, weight := range s.leases {
+	for id := range s.leases {
 		if err := im.leases.keep(ctx, id, im.ttls[id]); err != nil {
 			return err
 		}
-		// A kv.Replay gives a lease no credit for the keys that the batch deletes or overwrites.
-		full = full || !protocol.Has(im.planner.limits.Protocol, protocol.LargeOperations) && weight+im.batchSize/eventOverhead > maxLeaseWeight
 	}
-	if full {
+	if im.batchSize+size > batchBytes {
 		if err := im.flush(ctx, revision-1); err != nil {
 			return err
 		}

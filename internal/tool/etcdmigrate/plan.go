@@ -1,27 +1,19 @@
 package etcdmigrate
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
 // Limits of package kv. TestLimitsMatchTheStore checks them against it.
 const (
-	maxDeleteWeight = 1 << 16 // of the keys that one operation deletes, in protocol version 1
-	maxLeaseWeight  = 60_000  // of the keys of one lease, likewise
-	maxRevision     = 1 << 62
-	eventOverhead   = 48 // bytes of an encoded event besides key and value, at most
+	maxRevision   = 1 << 62
+	eventOverhead = 48 // bytes of an encoded event besides key and value, at most
 )
-
-// leaseWeight and deleteWeight are how much a key counts towards those limits.
-func leaseWeight(key []byte) int  { return 1 + len(key)/256 }
-func deleteWeight(key []byte) int { return 1 + (len(key)+bytes.Count(key, []byte{0})+3)/256 }
 
 func replaySize(events ...kv.Event) (size int) {
 	for _, e := range events {
@@ -34,7 +26,7 @@ func replaySize(events ...kv.Event) (size int) {
 func maxReplayBytes(l kv.Limits) int { return l.ReplayBytes() - 512 }
 
 // fitsReplay reports whether one kv.Replay can write a revision. It writes all in one step,
-// so it takes no more events than protocol version 1 allows.
+// so it takes no more events than fit into kv.MaxOp.
 func fitsReplay(l kv.Limits, events []kv.Event) bool {
 	return replaySize(events...) <= maxReplayBytes(l) && len(events) <= kv.MaxOp/eventOverhead
 }
@@ -57,19 +49,19 @@ func checkSizes(l kv.Limits, events []kv.Event) error {
 type planner struct {
 	limits  kv.Limits
 	leaseOf map[string]int64 // of every existing key; 0 for none
-	weight  map[int64]int    // of the keys of each lease that has any
+	keysOf  map[int64]int    // the number of keys of each lease that has any
 }
 
 func newPlanner(l kv.Limits) *planner {
-	return &planner{limits: l, leaseOf: map[string]int64{}, weight: map[int64]int{}}
+	return &planner{limits: l, leaseOf: map[string]int64{}, keysOf: map[int64]int{}}
 }
 
 // step is the plan for one revision.
 type step struct {
 	events []kv.Event
-	op     kv.Op         // has the effect of events; nil if they fit into a kv.Replay
-	ended  int64         // the lease whose keys op deletes; they must be attached to it
-	leases map[int64]int // that events need, with the weight that a kv.Replay counts for each
+	op     kv.Op          // has the effect of events; nil if they fit into a kv.Replay
+	ended  int64          // the lease whose keys op deletes; they must be attached to it
+	leases map[int64]bool // that events need
 }
 
 // next plans the next revision. It clears the lease of events whose lease is not in ttls.
@@ -77,28 +69,24 @@ func (p *planner) next(events []kv.Event, ttls map[int64]int64) (step, error) {
 	if err := checkSizes(p.limits, events); err != nil {
 		return step{}, err
 	}
-	s := step{events: slices.Clone(events), leases: map[int64]int{}}
+	s := step{events: slices.Clone(events), leases: map[int64]bool{}}
 	for i := range s.events {
 		e := &s.events[i].KV
 		if ttls[e.Lease] <= 0 {
 			e.Lease = 0
 			continue
 		}
-		s.leases[e.Lease] = max(s.leases[e.Lease], p.weight[e.Lease]) + leaseWeight(e.Key)
-		if !protocol.Has(p.limits.Protocol, protocol.LargeOperations) && s.leases[e.Lease] > maxLeaseWeight {
-			return step{}, advice.Refuse("spread the keys over several leases in the source, then import with --skip-history",
-				"key %.256q at revision %d takes lease %x over the limit of 60,000 keys (fewer if they are long)", e.Key, e.Mod, e.Lease)
-		}
+		s.leases[e.Lease] = true
 	}
 	if !fitsReplay(p.limits, events) {
 		revoke, revokes := p.asRevoke(events)
-		if revokes && protocol.Has(p.limits.Protocol, protocol.LargeOperations) { // which has room for them in any case
+		if revokes {
 			s.ended = revoke.ID
 		}
 		if txn, ok := p.asTxn(s.events); ok {
 			s.op = txn
 		} else if revokes {
-			s.op, s.ended = revoke, revoke.ID
+			s.op = revoke
 		} else {
 			return step{}, p.tooLarge(events)
 		}
@@ -116,18 +104,15 @@ func (p *planner) tooLarge(events []kv.Event) error {
 	if !fitsReplay(p.limits, puts) {
 		next = "write these keys again in smaller transactions in the source, then import with --skip-history"
 	}
-	if protocol.Has(p.limits.Protocol, protocol.LargeOperations) {
-		return advice.Refuse("raise max-txn-ops and max-request-bytes to the source's values, or "+next,
-			"revision %d changes %d keys, starting with %.256q, and does not fit a transaction of %d operations and %d bytes", first.Mod, len(events), first.Key, p.limits.TxnOps, p.limits.OpBytes)
-	}
-	return advice.Refuse("run `tagma upgrade`, or "+next, "revision %d changes %d keys, starting with %.256q, and one operation can write at most 1.5 MiB or delete 65,536 keys in 128 ranges", first.Mod, len(events), first.Key)
+	return advice.Refuse("raise max-txn-ops and max-request-bytes to the source's values, or "+next,
+		"revision %d changes %d keys, starting with %.256q, and does not fit a transaction of %d operations and %d bytes", first.Mod, len(events), first.Key, p.limits.TxnOps, p.limits.OpBytes)
 }
 
 func (p *planner) apply(e kv.Event) {
 	key := string(e.KV.Key)
 	if old := p.leaseOf[key]; old != 0 {
-		if p.weight[old] -= leaseWeight(e.KV.Key); p.weight[old] == 0 {
-			delete(p.weight, old)
+		if p.keysOf[old]--; p.keysOf[old] == 0 {
+			delete(p.keysOf, old)
 		}
 	}
 	if e.Deleted {
@@ -136,7 +121,7 @@ func (p *planner) apply(e kv.Event) {
 	}
 	p.leaseOf[key] = e.KV.Lease
 	if e.KV.Lease != 0 {
-		p.weight[e.KV.Lease] += leaseWeight(e.KV.Key)
+		p.keysOf[e.KV.Lease]++
 	}
 }
 
@@ -150,7 +135,7 @@ func (p *planner) asTxn(events []kv.Event) (txn kv.Txn, ok bool) {
 		}
 	}
 	slices.Sort(keys)
-	weight, extends := 0, -1 // extends is the index of the key that would continue the current run
+	extends := -1 // extends is the index of the key that would continue the current run
 	var run kv.DeleteRange
 	for _, e := range events {
 		if !e.Deleted {
@@ -161,7 +146,7 @@ func (p *planner) asTxn(events []kv.Event) (txn kv.Txn, ok bool) {
 			continue
 		}
 		at, exists := slices.BinarySearch(keys, string(e.KV.Key))
-		if weight += deleteWeight(e.KV.Key); !exists || !protocol.Has(p.limits.Protocol, protocol.LargeOperations) && weight > maxDeleteWeight {
+		if !exists {
 			return txn, false
 		}
 		if at != extends {
@@ -179,12 +164,11 @@ func (p *planner) asTxn(events []kv.Event) (txn kv.Txn, ok bool) {
 
 // asRevoke expresses a revision that deletes exactly the keys of one lease.
 func (p *planner) asRevoke(events []kv.Event) (revoke kv.Revoke, ok bool) {
-	id, weight := p.leaseOf[string(events[0].KV.Key)], 0
+	id := p.leaseOf[string(events[0].KV.Key)]
 	for _, e := range events {
 		if !e.Deleted || p.leaseOf[string(e.KV.Key)] != id {
 			return revoke, false
 		}
-		weight += leaseWeight(e.KV.Key)
 	}
-	return kv.Revoke{ID: id}, weight == p.weight[id]
+	return kv.Revoke{ID: id}, len(events) == p.keysOf[id]
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node"
 )
@@ -78,9 +77,6 @@ func (o *Options) Size(nodes int) (quorum.Size, error) {
 
 // Apply writes the options into a genesis that has its nodes.
 func (o *Options) Apply(g *client.Genesis) error {
-	if !protocol.Has(g.Protocol, protocol.Balancing) {
-		return o.apply(g, o.Settings)
-	}
 	return o.apply(g, slices.Concat([]string{shardSetting}, o.Settings))
 }
 
@@ -100,6 +96,11 @@ func (o *Options) apply(g *client.Genesis, settings []string) error {
 		if !ok {
 			return advice.Usage("write NAME=VALUE, such as view-timeout=2s", "--set %q has no value", text)
 		}
+		if name == directory.LegacyLoginsName {
+			if err := CheckLegacyLogins(value); err != nil {
+				return advice.Usage("see `tagma config set --help`", "--set: %v", err)
+			}
+		}
 		policy := directory.FirstPolicy(g.Protocol)
 		if err := policy.Set(name, value); err != nil {
 			return advice.Usage("see `tagma config set --help`", "--set: %v", err)
@@ -110,6 +111,15 @@ func (o *Options) apply(g *client.Genesis, settings []string) error {
 		g.Settings[name] = value
 	}
 	return o.layOut(g)
+}
+
+// CheckLegacyLogins refuses every value of that setting but off. The directory also
+// accepts on, because logs hold such commands.
+func CheckLegacyLogins(value string) error {
+	if value != "off" {
+		return fmt.Errorf("%s can only be set to off, because no supported client needs such logins", directory.LegacyLoginsName)
+	}
+	return nil
 }
 
 func (o *Options) layOut(g *client.Genesis) error {
@@ -149,7 +159,7 @@ func (o *Options) Matches(have *client.Genesis) (bool, error) {
 		want.Nodes = append(want.Nodes, client.GenesisNode{ID: n.ID, Key: n.Key, Address: n.Address})
 	}
 	settings := o.Settings
-	if have.Settings[directory.ShardBytesName] == ShardBytes { // earlier releases did not write it
+	if have.Settings[directory.ShardBytesName] == ShardBytes { // an old genesis lacks it
 		settings = slices.Concat([]string{shardSetting}, settings)
 	}
 	if err := o.apply(&want, settings); err != nil {

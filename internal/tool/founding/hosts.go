@@ -6,7 +6,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // HostAdvice warns of a genesis on several hosts whose group 0 has more than f members on one, or returns "".
@@ -34,7 +33,7 @@ func HostAdvice(g *client.Genesis) string {
 			return fmt.Sprintf("%s Groups of %d spread over hosts only if there are %d.", problem, size, (int(size)+size.F()-1)/size.F())
 		case len(g.Nodes) == int(size):
 			return problem + " Give each host the same number of nodes, or choose smaller groups with --group-size."
-		case rebalances(g) && protocol.Has(g.Protocol, protocol.HostDomains):
+		case rebalances(g):
 			problem += " The cluster spreads that group once all nodes run, but new clients begin by trusting its first members."
 		}
 		return problem + " To avoid this, list one node of each host first."

@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // threeZoneSize is the smallest group that survives the outage of one of three zones.
@@ -73,7 +72,7 @@ func exposure(g *client.Genesis, group files.GenesisGroup) (planner.Exposure, bo
 }
 
 func rebalances(g *client.Genesis) bool {
-	return protocol.Has(g.Protocol, protocol.Directory) && g.Settings["rebalance"] != "off"
+	return g.Settings["rebalance"] != "off"
 }
 
 // zoneRemedy is for a cluster with so many nodes in each zone, of which one has too many seats in a group.

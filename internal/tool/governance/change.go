@@ -53,7 +53,6 @@ type Change struct {
 
 	options Options
 	conn    *admin.Conn
-	legacy  error // says that the cluster has no directory yet; Before then follows from the genesis
 	// create makes local directories for new keys, once the command has passed its checks.
 	create []func(context.Context) error
 }
@@ -84,10 +83,7 @@ type Report struct {
 // Begin reads the current directory.
 func Begin(ctx context.Context, conn *admin.Conn, o Options) (_ *Change, err error) {
 	c := &Change{Report: Report{Format: 1}, options: o, conn: conn}
-	if c.Before, err = conn.Directory(ctx); errors.Is(err, admin.ErrNoDirectory) {
-		c.legacy = err
-		c.Before, _, err = conn.View(ctx)
-	}
+	c.Before, err = conn.Directory(ctx)
 	return c, err
 }
 
@@ -110,20 +106,11 @@ func (c *Change) Execute(ctx context.Context, command directory.Command) error {
 	if raw := codec.Encode(&directory.Proposal{Command: command}); codec.DecodePortable(raw, new(directory.Proposal)) != nil && codec.Decode(raw, new(directory.Proposal)) == nil {
 		return advice.Refuse("choose a name without it", "the command has a character that is newer than Unicode 15")
 	}
-	if c.legacy == nil {
-		return c.execute(ctx, command)
-	}
-	if replace, ok := command.(*directory.ReplaceNode); ok && !c.Proposes() {
-		return c.replaceDirectly(ctx, replace)
-	}
-	return c.legacy
+	return c.execute(ctx, command)
 }
 
 // Submit checks a signed proposal, has the cluster execute it, and follows it.
 func (c *Change) Submit(ctx context.Context, p *directory.Proposal) error {
-	if c.legacy != nil {
-		return c.legacy
-	}
 	if err := c.conn.Check(c.Before, p); err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
-	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
 // PutClients returns the command that gives the keys of some parts the rights and keyspaces of x.
@@ -75,11 +74,4 @@ func (c *Change) newClients(dirs ...founding.ClientDir) (parts []*files.Part, _ 
 		})
 	}
 	return parts, nil
-}
-
-func putClients() entry {
-	e := policyChange()
-	e.check = func(_ context.Context, p health.Preview) error { return p.CheckClientCount() }
-	e.impact = func(_ context.Context, i *health.Impact, p health.Preview) { i.CompareClients(p) }
-	return e
 }

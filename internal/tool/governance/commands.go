@@ -55,7 +55,7 @@ func (c *Change) RevokeClient(ctx context.Context, text string) (directory.Comma
 			return &directory.RevokeClient{Key: x.Key, Name: x.Name}, nil
 		}
 	}
-	for c.legacy == nil && c.conn.Genesis().Recovered != nil && !c.Proposes() {
+	for c.conn.Genesis().Recovered != nil && !c.Proposes() {
 		named := slices.DeleteFunc(slices.Clone(c.Before.Policy.Clients), func(x directory.Client) bool { return x.Name != text })
 		if len(named) < 2 || text == "" {
 			break

@@ -60,7 +60,7 @@ func entryOf(command directory.Command) entry {
 	case *directory.RestoreKeyspaces, *directory.StageRestore:
 		return entry{remaining: settled}
 	case *directory.PutClient, *directory.PutClients:
-		return putClients()
+		return policyChange()
 	case *directory.RevokeClient:
 		return policyChange(x.Key)
 	case *directory.ChangeOperators:
@@ -222,7 +222,6 @@ func refound(x *directory.Refound) entry {
 		lossy: groupsIf(x.Lossy, groups),
 		impact: func(_ context.Context, i *health.Impact, p health.Preview) {
 			i.HandOver(p, x.Group, x.Successor)
-			i.Destroy(p.Before, x.Destroyed)
 		},
 		remaining: groupsThat("still fetch the recovered state", func(_ *directory.Snapshot, g *directory.Group) bool {
 			return g.ID == x.Successor && g.Status.Number == 0
@@ -250,7 +249,6 @@ func recoverGroups(x *directory.Recover) entry {
 		lossy: groupsIf(x.AcceptLoss, groups),
 		impact: func(_ context.Context, i *health.Impact, p health.Preview) {
 			i.CompareReplacements(p.Before, x)
-			i.Destroy(p.Before, x.Destroyed)
 		},
 		confirm: func(ctx context.Context, conn *admin.Conn, s *directory.Snapshot) (string, error) {
 			return conn.Recovering(ctx, s, x)
@@ -276,7 +274,7 @@ func impactOf(ctx context.Context, before *directory.Snapshot, command directory
 	}
 	if err == nil && e.impact != nil {
 		e.impact(ctx, &i, p)
-		i.LoseWrites(before, e.lossy)
+		i.LoseWrites(e.lossy)
 	}
 	return i, err
 }

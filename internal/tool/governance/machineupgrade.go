@@ -8,13 +8,11 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 )
 
 // olderPrograms names what stops working with an upgrade of the machine.
-const olderPrograms = "programs that lack the new machine version can no longer run a node, verify a read, or recover the cluster; " +
-	"clients built with Tagma v0.5 or earlier would verify reads with their old logic, so update those"
+const olderPrograms = "programs that lack the new machine version can no longer run a node, verify a read, or recover the cluster"
 
 // runMachine enables Upgrade.Machine, or writes the proposal for that. If that upgrade has started, it waits for it.
 func (u *Upgrade) runMachine(ctx context.Context, report *UpgradeReport, byNode map[int]client.MemberVersion) (*UpgradeReport, error) {
@@ -32,9 +30,6 @@ func (u *Upgrade) runMachine(ctx context.Context, report *UpgradeReport, byNode 
 		return report.concluding("there is nothing to enable"), nil
 	case u.Before.Upgrading():
 		return nil, advice.Refuse("see `tagma upgrade`", "the upgrade to %s is under way", last.Subject())
-	case !protocol.Has(report.Protocol, protocol.MachineVersions):
-		return nil, advice.Refuse("run `tagma upgrade --yes` first",
-			"versions of the machine need protocol version %d, and the cluster runs version %d", protocol.MachineVersions.Since(), report.Protocol)
 	}
 	order, err := client.ControlPlane{}.CheckMachineUpgrade(byNode, max(u.Before.Protocol(), report.Protocol), u.Machine)
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -155,35 +154,6 @@ func (c *Change) ReplacementDir(id int) string {
 			return filepath.Join(c.options.Keys.Dir, name)
 		}
 	}
-}
-
-// replaceDirectly replaces a node under protocol version 1, which has no proposals.
-func (c *Change) replaceDirectly(ctx context.Context, x *directory.ReplaceNode) error {
-	if c.create == nil {
-		return advice.Refuse("run `tagma upgrade`", "replacing a node from a public part needs protocol version 2")
-	}
-	signer, err := c.options.Keys.OperatorSigner(c.Before.Head)
-	if err != nil {
-		return err
-	}
-	if err := c.prepare(ctx, x); err != nil {
-		return err
-	}
-	changing, cancel := sshagent.WithTimeout(ctx, c.options.Timeout)
-	defer cancel()
-	err = c.conn.Group(0).ControlPlane().Change(changing, c.Before.Groups[0].Seats.Members.Replace(x.ID, x.With.Node), signer, nil)
-	if err != nil && !client.Unknown(err) && !errors.Is(err, client.ErrDenied) {
-		// The change proves itself, so a replica may have submitted it first. Only the members can tell.
-		outcome.Note(ctx, outcome.Possible)
-		if awaitMember(changing, c.conn, 0, x.With.Node) == nil {
-			return c.finish(ctx, x)
-		}
-		err = &advice.Error{Outcome: client.OutcomeUnknown, Cause: err.Error(), Err: err}
-	}
-	if err != nil {
-		return notSubmitted(c.Report.Dirs, err)
-	}
-	return c.finish(ctx, x)
 }
 
 // Replacement holds the JSON fields that only node replace prints.

@@ -6,7 +6,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
 )
@@ -14,7 +13,7 @@ import (
 // forecastRoom warns of a command whose copies will wait for disk space. Until a group has
 // outgrown the floor, nodes do not declare the sizes of their disks.
 func (c *Change) forecastRoom(ctx context.Context, after *directory.Snapshot, command directory.Command) {
-	if !entryOf(command).copies || after.Balance == nil || !protocol.Has(after.Protocol(), protocol.SizedCopies) {
+	if !entryOf(command).copies || after.Balance == nil {
 		return
 	}
 	var known scalesim.Keyspace

@@ -28,24 +28,6 @@ type Upgrade struct {
 // olderTools names what stops working with an upgrade: a binary cannot read a state of a version that it lacks.
 const olderTools = "older binaries cannot take, verify or restore backups of the new version, so scheduled backups need this binary; older clients and gateways keep working"
 
-// olderDynamoDB names the tables whose descriptors and schemas have formats that older programs refuse.
-const olderDynamoDB = "warning: gateways that serve DynamoDB's API need this binary, because older programs cannot open a DynamoDB table that is created or given a stream under the new version"
-
-// olderLeases is a fault that no server can repair: a renewal reaches only the group to which it is sent.
-const olderLeases = "warning: when a table splits, a lease loses its keys of other routes unless the cluster runs version 4 and the program that renews it is built with this release"
-
-// upgradeNotes says what to replace for an upgrade.
-func upgradeNotes(from, to int) []string {
-	notes := []string{olderTools}
-	if protocol.Has(to, protocol.OrderedShards) && !protocol.Has(from, protocol.OrderedShards) {
-		notes = []string{olderTools + ", except as follows", olderDynamoDB}
-	}
-	if protocol.Has(to, protocol.Splits) && !protocol.Has(from, protocol.SplitLeases) {
-		notes = append(notes, olderLeases)
-	}
-	return notes
-}
-
 // NewUpgrade starts from a view of the directory, so that it can report without a quorum.
 func NewUpgrade(conn *admin.Conn, view *directory.Snapshot, o Options) *Upgrade {
 	return &Upgrade{Change: &Change{Before: view, Report: Report{Format: 1}, options: o, conn: conn}}
@@ -134,20 +116,18 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 	case target > client.NewestProtocol() && commonMachineVersion(byNode) > report.MachineVersion:
 		return report.concluding(fmt.Sprintf("next: enable machine version %d with `tagma upgrade --machine %[1]d`; this cannot be undone", commonMachineVersion(byNode))), nil
 	case target > client.NewestProtocol():
-		return report.concluding("this binary knows no newer version" + u.removalStep(report.Protocol)), nil
+		return report.concluding("this binary knows no newer version" + u.removalStep()), nil
 	case target <= report.Protocol:
 		return report.concluding("there is nothing to enable"), nil
 	}
 	plane := u.conn.Group(0).ControlPlane()
 	order, err := plane.CheckUpgrade(byNode, target)
-	report.Notes = upgradeNotes(report.Protocol, target)
+	report.Notes = []string{olderTools}
 	switch next := "tagma upgrade --yes"; {
 	case err != nil && (u.Enable || u.Proposes()):
 		return nil, err
 	case err != nil:
 		return report.concluding(fmt.Sprintf("version %d cannot be enabled yet: %v", target, err)), nil
-	case u.Proposes() && !protocol.Has(report.Protocol, protocol.Directory):
-		return nil, advice.Refuse("one operator upgrades it with `tagma upgrade --yes`", "a cluster of protocol version 1 takes no proposals")
 	case u.Proposes():
 		u.Report.Notes = report.Notes
 		return nil, u.execute(ctx, &directory.Upgrade{Upgrade: order})
@@ -158,20 +138,16 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 		if u.To != 0 {
 			next += fmt.Sprintf(" --to %d", u.To)
 		}
-		return report.concluding(fmt.Sprintf("%s\nnext: enable version %d with `%s`; this cannot be undone", strings.Join(report.Notes, "\n"), target, next)), nil
+		return report.concluding(fmt.Sprintf("%s\nnext: enable version %d with `%s`; this cannot be undone", olderTools, target, next)), nil
 	}
 	signer, err := u.soleOperator(u.Before.Head)
 	if err != nil {
 		return nil, err
 	}
 	command := &directory.Upgrade{Upgrade: order}
-	if protocol.Has(report.Protocol, protocol.Directory) {
-		var p *directory.Proposal
-		if p, err = u.conn.Approve(u.Before, command, signer); err == nil {
-			err = u.conn.Submit(ctx, p)
-		}
-	} else {
-		err = plane.StartUpgrade(ctx, target, signer)
+	p, err := u.conn.Approve(u.Before, command, signer)
+	if err == nil {
+		err = u.conn.Submit(ctx, p)
 	}
 	if err != nil {
 		return nil, err
@@ -201,20 +177,18 @@ func (u *Upgrade) resume(ctx context.Context, report *UpgradeReport, started *di
 func (u *Upgrade) await(ctx context.Context, report *UpgradeReport, started *directory.Upgrade) (*UpgradeReport, error) {
 	ctx, cancel := sshagent.WithTimeout(ctx, u.options.Timeout)
 	defer cancel()
-	if protocol.Has(started.Version, protocol.ProposedUpgrades) {
-		if err := Wait(ctx, u.conn, started, u.showProgress(ctx)); err != nil {
-			return nil, err
-		}
+	if err := Wait(ctx, u.conn, started, u.showProgress(ctx)); err != nil {
+		return nil, err
 	}
-	report.Notes = upgradeNotes(report.Protocol, started.Version)
-	conclusion := fmt.Sprintf("upgraded from version %d\n%s", report.Protocol, strings.Join(report.Notes, "\n")) + u.removalStep(started.Version)
+	report.Notes = []string{olderTools}
+	conclusion := fmt.Sprintf("upgraded from version %d\n%s", report.Protocol, olderTools) + u.removalStep()
 	report.Protocol, report.Upgraded, report.Pending, report.WaitsFor = started.Version, true, 0, nil
 	return report.concluding(conclusion), nil
 }
 
-// removalStep returns a last line for a cluster whose version could remove liars, and whose setting is off, as an upgrade leaves it.
-func (u *Upgrade) removalStep(version int) string {
-	if !protocol.Has(version, protocol.Convictions) || u.Before.Removals.Enabled {
+// removalStep returns a last line for a cluster that does not remove liars.
+func (u *Upgrade) removalStep() string {
+	if u.Before.Removals.Enabled {
 		return ""
 	}
 	return "\nnext: let the cluster remove lying nodes with `tagma config set remove-liars on`; that needs one more node than a group has members"

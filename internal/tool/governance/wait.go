@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -31,12 +30,10 @@ func Wait(ctx context.Context, c *admin.Conn, command directory.Command, progres
 		s, err := read(ctx)
 		if errors.Is(err, client.ErrDenied) {
 			return incomplete(ctx, followStatus, "this key is no longer admitted")
-		} else if errors.Is(err, admin.ErrNoDirectory) {
-			s, _, err = c.View(ctx)
 		} else if err == nil {
 			read = c.Latest
 		}
-		if err == nil && e.policy && protocol.Has(s.Protocol(), protocol.PolicyChanges) {
+		if err == nil && e.policy {
 			s = c.WithPolicies(ctx, s)
 			ticker.Reset(pause)
 			pause = min(pause*3/2, maxPolicyPause)

@@ -15,7 +15,7 @@ import (
 )
 
 func TestOnlyAnUpgradeIsToBeRepeatedAfterATimeout(t *testing.T) {
-	g := &client.Genesis{Format: 1, Protocol: 2, Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(message.Defaults()),
+	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(message.Defaults()),
 		Nodes: []client.GenesisNode{{Key: directorytest.Signer(0).Public().String(), Address: testport.Address(t)}}}
 	conn, err := admin.Open(client.Options{Genesis: g, Key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))})
 	if err != nil {

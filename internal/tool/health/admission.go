@@ -7,16 +7,15 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
-// askAdmissions queries the nodes whose replicas have just answered, if their builds know the question.
+// askAdmissions queries the nodes whose replicas have just answered.
 func askAdmissions(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, groups []Group, timeout time.Duration) map[int]control.Admission {
 	able := map[int]bool{}
 	for _, g := range groups {
 		for _, r := range g.Replicas {
-			able[r.ID] = able[r.ID] || !r.Unavailable() && protocol.Has(r.Supported, protocol.AdmissionReports)
+			able[r.ID] = able[r.ID] || !r.Unavailable()
 		}
 	}
 	return askNodes[control.Admission](ctx, conn, s, func(id int) bool { return able[id] }, timeout, &control.GetAdmission{})

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
@@ -118,12 +117,5 @@ func (i *Impact) CompareReplacements(s *directory.Snapshot, x *directory.Recover
 			i.warn("Too few other nodes are left, so destroyed ones keep seats and count as faults. Replace them with `tagma node replace` next.")
 			break
 		}
-	}
-}
-
-// Destroy warns if the cluster cannot keep the keys of destroyed nodes out.
-func (i *Impact) Destroy(s *directory.Snapshot, destroyed []int) {
-	if len(destroyed) > 0 && !protocol.Has(s.Protocol(), protocol.DestroyedKeys) {
-		i.warn("The cluster has not been upgraded, so nodes %v get seats again if their keys are ever used. Retire those keys next, with `tagma node replace` or `tagma node remove`.", destroyed)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 )
 
@@ -25,10 +24,10 @@ type Doubts struct {
 
 // AskDoubts collects the open transactions that involve groups which are about to lose writes. Their
 // records go once those groups serve again. It unites all members' answers, so that a liar can hide
-// nothing. It returns nil if the cluster can have no such transaction.
+// nothing. It returns nil if there are no such groups.
 func (p Preview) AskDoubts(ctx context.Context, lossy []uint64) *Doubts {
 	s, question := p.Before, &control.GetUnfinished{}
-	if len(lossy) == 0 || !protocol.Has(s.Protocol(), protocol.Transactions) {
+	if len(lossy) == 0 {
 		return nil
 	}
 	for _, id := range lossy {
@@ -83,19 +82,12 @@ func (d *Doubts) String() string {
 }
 
 // ReturningUsers says what a loss of writes in a group does to access.
-func ReturningUsers(s *directory.Snapshot) string {
-	if !protocol.Has(s.Protocol(), protocol.EndedLogins) {
-		return "deleted users, earlier passwords and roles, and ended logins may return, and authentication may be disabled again"
-	}
-	return "all logins end, and deleted users, earlier passwords and roles may return, and authentication may be disabled again"
-}
+const ReturningUsers = "all logins end, and deleted users, earlier passwords and roles may return, and authentication may be disabled again"
 
 // LoseWrites warns of what a loss of writes in some groups does to transactions and to access.
-func (i *Impact) LoseWrites(s *directory.Snapshot, lossy []uint64) {
-	if len(lossy) > 0 && protocol.Has(s.Protocol(), protocol.Transactions) {
-		i.warn("The keyspaces of groups %v may lose writes, so %s.", lossy, HalfTransactions)
-	}
+func (i *Impact) LoseWrites(lossy []uint64) {
 	if len(lossy) > 0 {
-		i.warn("If groups %v lose writes, %s; repeat such changes afterwards.", lossy, ReturningUsers(s))
+		i.warn("The keyspaces of groups %v may lose writes, so %s.", lossy, HalfTransactions)
+		i.warn("If groups %v lose writes, %s; repeat such changes afterwards.", lossy, ReturningUsers)
 	}
 }

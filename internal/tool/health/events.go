@@ -104,8 +104,8 @@ type History struct {
 }
 
 // ReadHistory reads events from a quorum of group 0.
-func ReadHistory(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, f EventFilter) (History, error) {
-	return f.collect(func(q directory.EventQuery) (directory.EventPage, error) { return conn.Events(ctx, s, q) })
+func ReadHistory(ctx context.Context, conn *admin.Conn, f EventFilter) (History, error) {
+	return f.collect(func(q directory.EventQuery) (directory.EventPage, error) { return conn.Events(ctx, q) })
 }
 
 // collect pages back through the history. It does not stop at Since, because the clocks may

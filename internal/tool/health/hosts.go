@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // sharesHosts reports whether the cluster has several hosts, of which one has several nodes.
@@ -29,5 +28,5 @@ func (r Report) hasEnoughHosts(states ...directory.NodeState) bool {
 // lacksEvictedHost reports whether a host has more than f members of a group because the nodes of another are evicted.
 func (r Report) lacksEvictedHost() bool {
 	crowded := slices.ContainsFunc(r.Hosts, func(d Domain) bool { return len(d.Breaks) > 0 })
-	return crowded && protocol.Has(r.Groups[0].Protocol, protocol.HostDomains) && r.HasEnoughHosts() && !r.hasEnoughHosts(directory.Active)
+	return crowded && r.HasEnoughHosts() && !r.hasEnoughHosts(directory.Active)
 }

@@ -60,7 +60,7 @@ func (i *Impact) CompareSettings(ctx context.Context, before, after *directory.S
 	} else if before.Policy.ShortensLogins(after.Policy.Logins.TTLMillis) {
 		i.warn("All logins end now. Go programs and users of the command line must log in again. A gateway that compacts with --user needs a key with the delegate right.")
 	} else if was, is := before.Policy.Logins.SingleUseOnly, after.Policy.Logins.SingleUseOnly; is && !was {
-		i.warn("All logins end now, and clients and gateways of earlier releases cannot log in again.")
+		i.warn("All logins end now. Go programs and users of the command line must log in again.")
 	} else if was && !is {
 		i.warn("Whoever has a client key can again replay the legacy logins that were made with it.")
 	} else if was, is := before.Removals.Enabled, after.Removals.Enabled; is && !was {

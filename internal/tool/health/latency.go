@@ -6,7 +6,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -15,9 +14,6 @@ type Latencies map[int]control.Latency
 
 // AskLatencies queries the nodes that have just reported their vitals.
 func AskLatencies(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, running VitalsByNode, timeout time.Duration) Latencies {
-	if !protocol.Has(s.Protocol(), protocol.Diagnostics) {
-		return Latencies{}
-	}
 	return askRunning[control.Latency](ctx, conn, s, running, timeout, &control.GetLatency{})
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
@@ -32,27 +31,20 @@ func (r Report) MissingLinks() (links []Link) {
 // findMissingLinks has the running members of a surveyed group probe each other. The word of either
 // end counts, so a liar can make only its own links look missing, which it could also cut.
 func findMissingLinks(ctx context.Context, conn *admin.Conn, g Group, roster admin.Roster, wait time.Duration) []Link {
-	var running, released []route.Node
+	var running []route.Node
 	for _, r := range g.Replicas {
 		if r.Unavailable() || r.Verdict == Lying || r.ID < 0 {
 			continue
 		}
 		n := route.Node{ID: r.ID, Node: roster.Members.Nodes[r.Seat]}
 		running = append(running, n)
-		if !protocol.Has(r.Supported, protocol.LinkReports) {
-			released = append(released, n)
-		}
 	}
 	return sortedLinks(slices.Concat(Each(running, func(from route.Node) (links []Link) {
-		ask, others := conn.Unreached, running
-		if at := slices.Index(released, from); at >= 0 { // only for the links that nobody else tests
-			ask, others = conn.UnreachedThrough, released[:at]
-		}
-		others = slices.DeleteFunc(slices.Clone(others), func(n route.Node) bool { return n == from })
+		others := slices.DeleteFunc(slices.Clone(running), func(n route.Node) bool { return n == from })
 		if len(others) == 0 {
 			return nil
 		}
-		for _, to := range ask(ctx, from, g.Group, others, wait) {
+		for _, to := range conn.Unreached(ctx, from, g.Group, others, wait) {
 			links = append(links, Link{min(from.ID, to.ID), max(from.ID, to.ID)})
 		}
 		return links

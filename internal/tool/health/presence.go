@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
@@ -59,7 +58,7 @@ func (p Preview) AskAttendance(ctx context.Context, destroyed []int) (a Attendan
 	a.Presence = p.askDirectly(ctx, nodes)
 	a.witnesses = len(a.Of(p.Before.Group(0).Seats))
 	relays, silent := p.chooseRelays(a.Presence, nodes, destroyed)
-	if len(relays) == 0 || !protocol.Has(p.Before.Protocol(), protocol.Directory) {
+	if len(relays) == 0 {
 		return a, admin.Interrupted(ctx)
 	}
 	asking, cancel := sshagent.WithTimeout(ctx, PresenceTimeout(p.Timeout))
@@ -88,17 +87,6 @@ func (p Preview) askDirectly(ctx context.Context, nodes []route.Node) Presence {
 		return err == nil
 	}) {
 		present[nodes[i].Key] = answered
-	}
-	if p.Before.Version == 0 && present.LacksQuorum(p.Before.Group(0).Seats) { // nodes of the first release answer only probes
-		ctx, cancel := sshagent.WithTimeout(ctx, timeout)
-		defer cancel()
-		root := p.Conn.Group(0)
-		members := root.Config().Members
-		for seat, probe := range root.Probe(ctx) {
-			if probe.Report != nil && seat < len(members) && !slices.Contains(p.Faulty, seat) {
-				present[members[seat]] = true
-			}
-		}
 	}
 	return present
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -46,9 +45,6 @@ func (r *StagedRestore) String() string {
 // UnfinishedRestores returns, in ascending order, those that conn may see in the surveyed groups.
 // The list is not complete if one of them does not answer.
 func UnfinishedRestores(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, surveyed []Group, timeout time.Duration) (list []Restore, complete bool) {
-	if !protocol.Has(s.Protocol(), protocol.Restores) {
-		return nil, true
-	}
 	var serving []*directory.Group
 	for _, g := range surveyed {
 		if g.Serving() {

@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
@@ -36,9 +35,6 @@ type Sizes map[uint64]directory.Usage
 // AskSizes queries the nodes that have a seat. It takes each figure as the (f+1)-th highest
 // among the members, so that faulty ones cannot inflate it.
 func AskSizes(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout time.Duration) Sizes {
-	if !protocol.Has(s.Protocol(), protocol.Balancing) {
-		return nil
-	}
 	answers := Each(s.Nodes, func(n *directory.Node) []control.GroupSize {
 		if len(n.Groups) == 0 {
 			return nil

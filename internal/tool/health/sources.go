@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -32,7 +31,7 @@ const (
 	claimFloor = 20 * directory.OpsPerSecond
 	claimRatio = 4 // times the confirmed load
 
-	// sourcesWait bounds the wait for a node that is down, or whose build drops the question.
+	// sourcesWait bounds the wait for a node that is down.
 	sourcesWait = 2 * time.Second
 )
 
@@ -91,9 +90,6 @@ func (f figures) plus(other figures) figures {
 
 // AskSources queries the nodes that have a seat. They report only what conn's key may see.
 func AskSources(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout time.Duration) Sources {
-	if s.Version == 0 && !protocol.Has(s.Protocol(), protocol.Balancing) { // it may be protocol 1; a new cluster has version 0 too
-		return Sources{}
-	}
 	seated := func(id int) bool { return len(s.Node(id).Groups) > 0 }
 	return ConfirmSources(s, askNodes[control.Sources](ctx, conn, s, seated, min(timeout, sourcesWait), &control.GetSources{}))
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -109,12 +108,10 @@ func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, r
 		}
 		r.Address, r.KeySince = now.Members.Nodes[seat].Address, keySince(conn, s.Node(r.ID)).UTC().Format(time.RFC3339)
 	}
-	if s.Version > 0 || protocol.Has(g.Protocol, protocol.Directory) {
-		g.MissingLinks = findMissingLinks(ctx, conn, g, now, min(timeout, 2*brief))
-		g.discount(func(r Replica) bool {
-			return s.Version > 0 && s.Node(r.ID) != nil && s.Node(r.ID).Key != now.Config.Members[r.Seat]
-		})
-	}
+	g.MissingLinks = findMissingLinks(ctx, conn, g, now, min(timeout, 2*brief))
+	g.discount(func(r Replica) bool {
+		return s.Version > 0 && s.Node(r.ID) != nil && s.Node(r.ID).Key != now.Config.Members[r.Seat]
+	})
 	if slices.ContainsFunc(g.Replicas, Replica.blamesClock) {
 		members := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool {
 			return !slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.ID == n.ID && !r.Unavailable() })

@@ -3,7 +3,6 @@ package health
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
@@ -75,10 +74,8 @@ func MeasureShards(ctx, counting context.Context, conn *admin.Conn, s *directory
 	return Each(shards, func(x client.TableShard) ShardSize {
 		size := ShardSize{TableShard: x, Group: s.Owner([]byte(x.Keyspace))}
 		if size.Usage, size.Err = conn.Keyspace(ctx, size.Group.ID, []byte(x.Keyspace)); size.Err != nil {
-			if size.Usage = (control.KeyspaceUsage{Name: x.Keyspace}); !errors.Is(size.Err, admin.ErrNoDirectory) {
-				return size
-			}
-			size.Err = nil // protocol version 1 has no sizes
+			size.Usage = control.KeyspaceUsage{Name: x.Keyspace}
+			return size
 		}
 		var keys int64
 		all := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, CountOnly: true}

@@ -22,7 +22,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -78,7 +77,7 @@ func findCutOff(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, gr
 			}
 		}
 	}
-	if len(missing) == 0 || !protocol.Has(s.Protocol(), protocol.Directory) {
+	if len(missing) == 0 {
 		return nil
 	}
 	surveyed := *s // the members of other groups have not been asked, so they are not silent

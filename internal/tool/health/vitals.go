@@ -8,7 +8,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
@@ -23,7 +22,7 @@ type Vitals struct {
 // VitalsByNode has an entry for the ID of each node that answered.
 type VitalsByNode map[int]*Vitals
 
-// AskVitals queries every node. Builds that support only protocol 1 do not answer.
+// AskVitals queries every node.
 func AskVitals(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout time.Duration) VitalsByNode {
 	return askVitals(ctx, conn, s.Nodes, timeout)
 }
@@ -31,9 +30,6 @@ func AskVitals(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, tim
 // AskAudits asks the nodes that have just reported their vitals about their audit logs. It has an
 // entry for the ID of each that answered.
 func AskAudits(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, running VitalsByNode, timeout time.Duration) map[int]control.Audit {
-	if !protocol.Has(s.Protocol(), protocol.AuditReports) {
-		return nil
-	}
 	return askRunning[control.Audit](ctx, conn, s, running, timeout, &control.GetAudit{})
 }
 

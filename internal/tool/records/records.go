@@ -50,7 +50,7 @@ type Options struct {
 
 	Warn func(string) // told of the title and the columns of a CSV file that are not loaded; may be nil
 
-	// Limits, if set, is asked about a record that is too large for protocol version 1.
+	// Limits, if set, is asked about a record that is larger than kv.MaxOp.
 	Limits func() (kv.Limits, error)
 
 	// Items parses the format DynamoDB. It is nil unless the destination is a DynamoDB table.

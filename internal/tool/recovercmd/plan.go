@@ -162,7 +162,7 @@ func planOf(s *directory.Snapshot, g *directory.Group, missing, survivors []int)
 func (x *groupPlan) loses(s *directory.Snapshot, loss string) {
 	x.Loss = loss
 	if loss != lossNone {
-		x.Access = health.ReturningUsers(s)
+		x.Access = health.ReturningUsers
 	}
 	x.PartialTransactions = x.Loss != lossNone && len(s.LiveGroups()) > 1 && protocol.Has(s.Protocol(), protocol.Transactions)
 }

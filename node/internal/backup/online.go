@@ -22,7 +22,6 @@ import (
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/storage"
-	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/series"
@@ -123,9 +122,7 @@ func connect(ctx context.Context, o client.Options, b Options) (*runningCluster,
 		return nil, err
 	}
 	known, err := c.Conn.Directory(ctx)
-	if errors.Is(err, admin.ErrNoDirectory) {
-		err = advice.Refuse("run `tagma upgrade`, or back up a stopped node with `tagma backup NODE-DIR BACKUP-DIR`", "%w", admin.ErrNoDirectory)
-	} else if err == nil && !known.Policy.MayBackUp(c.Identity.Key()) {
+	if err == nil && !known.Policy.MayBackUp(c.Identity.Key()) {
 		err = advice.Refuse("create a key with `tagma client add --out DIR --rights backup`, and name DIR with --dir", "this key does not have the backup right")
 	}
 	if err != nil {
@@ -162,10 +159,6 @@ func (c *runningCluster) record(ctx context.Context, s *workcopy.State, r direct
 	}
 	r.ReportDamage(latest.LastBackup, checked...)
 	op := &control.BackedUp{BackupRecord: r}
-	// The backup is complete, so an SSH agent that refuses this request must not make the command fail.
-	if err := c.Conn.CheckSignable(len(control.EncodeOp(0, op))); err != nil {
-		return err
-	}
 	ctx, cancel := sshagent.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	_, err = c.Conn.Do(ctx, 0, op)

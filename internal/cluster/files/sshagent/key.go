@@ -19,27 +19,21 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // SocketVariable is the environment variable with the path of the agent's socket.
 const SocketVariable = "SSH_AUTH_SOCK"
 
 const (
-	// CardMessageBytes is what every agent can sign, and the most that one is asked to sign in a cluster
-	// with protocol.DelegatedRequests. Ed25519 signs the message itself and not a hash, so a smart card
+	// CardMessageBytes is what every agent can sign, and the most that one is asked to sign.
+	// Ed25519 signs the message itself and not a hash, so a smart card
 	// must hold all of it, and those with the Gnuk firmware take no more.
 	CardMessageBytes = 256
-	// MaxMessageBytes is the longest request that an agent is asked to sign in an older cluster.
-	// OpenSSH's agent drops a message of more than 256 KiB.
-	MaxMessageBytes = 255 << 10
 
 	maxAnswerBytes = 1 << 20
 	answerTimeout  = time.Minute // a person may have to find a token, or type a PIN
 
 	startAgent = "start an agent, set " + SocketVariable + ", and load the key with `ssh-add`"
-
-	upgradeFirst = "install this release on all nodes and run `tagma upgrade`, or have an operator with a key file run the command"
 )
 
 // Key is a crypto.Signer for a key in the agent. It is safe for concurrent use.
@@ -91,22 +85,6 @@ func (k *Key) Sign(_ io.Reader, message []byte, _ crypto.SignerOpts) (signature 
 	return signature, k.failed
 }
 
-// CheckLength finds out whether the agent signs messages of a length, for a command that must know
-// before it begins. Above CardMessageBytes it has the agent sign that many zeros, which no protocol
-// accepts as a statement. Unlike a failure of Sign, a refusal does not stop the command.
-func (k *Key) CheckLength(length int) error {
-	if length <= CardMessageBytes {
-		return nil
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.failed != nil {
-		return k.failed
-	}
-	_, err := k.sign(make([]byte, length))
-	return err
-}
-
 // Err returns why a signature has failed, or nil.
 func (k *Key) Err() error {
 	k.mu.Lock()
@@ -117,17 +95,9 @@ func (k *Key) Err() error {
 var errRefused = errors.New("the SSH agent has refused to sign")
 
 func (k *Key) sign(message []byte) (signature []byte, _ error) {
-	if len(message) > MaxMessageBytes {
-		return nil, advice.Refuse(upgradeFirst, "a request of %d bytes is too large for an SSH agent to sign, so it needs protocol version %d",
-			len(message), protocol.DelegatedRequests.Since())
-	}
 	defer waiting.start()()
 	err := k.request(func(a agent.Agent) error {
 		answer, err := a.Sign(sshKey(k.public), message)
-		if err != nil && len(message) > CardMessageBytes {
-			return advice.Refuse(upgradeFirst, "%w %d bytes with the operator key %s (%v); if that is too long for it, as for a smart card, this needs protocol version %d",
-				errRefused, len(message), k, err, protocol.DelegatedRequests.Since())
-		}
 		if err != nil {
 			return advice.Refuse("approve the agent's prompt, and load the key without `ssh-add -h`", "%w with the operator key %s (%v)", errRefused, k, err)
 		}

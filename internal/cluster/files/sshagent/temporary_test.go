@@ -44,26 +44,10 @@ func (a *countingAgent) wantPrompts(t *testing.T, want int32) {
 	}
 }
 
-func TestOrdinaryAgentSignsLongMessages(t *testing.T) {
-	k, a := countedKey(t, func() {})
-	check(t, k.CheckLength(CardMessageBytes))
-	a.wantPrompts(t, 0)
-	check(t, k.CheckLength(CardMessageBytes+1))
-	_, err := k.Sign(nil, make([]byte, MaxMessageBytes), crypto.Hash(0))
-	check(t, err)
-	_, err = k.Sign(nil, make([]byte, MaxMessageBytes+1), crypto.Hash(0))
-	wantError(t, err, "protocol version 5")
-	a.wantPrompts(t, 2)
-}
-
-func TestOnlyARefusedLongMessageNeedsTheUpgrade(t *testing.T) {
+func TestRefusedSignatureNamesThePrompt(t *testing.T) {
 	a := &faultyAgent{Agent: agent.NewKeyring(), refusal: errors.New("wrong length")}
 	check(t, a.Add(agent.AddedKey{PrivateKey: private}))
 	k := keyAt(t, func(conn net.Conn) { _ = agent.ServeAgent(a, conn) })
-	check(t, Guard(t.Context(), func(ctx context.Context) error {
-		wantError(t, k.CheckLength(CardMessageBytes+1), "needs protocol version 5")
-		return errors.Join(ctx.Err(), k.Err())
-	}))
 	_, err := k.Sign(nil, make([]byte, CardMessageBytes), crypto.Hash(0))
 	wantError(t, err, "approve the agent's prompt")
 }
@@ -136,16 +120,4 @@ func TestTimeoutLeavesPromptsOut(t *testing.T) {
 			t.Errorf("after an interruption, the error is %v", ctx.Err())
 		}
 	})
-}
-
-func TestLateHandshakeBlamesTheAgent(t *testing.T) {
-	k, a := countedKey(t, func() {})
-	err := Guard(t.Context(), func(context.Context) error {
-		for _, limit := range []time.Duration{time.Hour, 0, time.Hour} {
-			_, _ = handshakeSigner{k, limit}.Sign(nil, []byte("handshake"), crypto.Hash(0)) // a link only tries again
-		}
-		return errors.New("no quorum")
-	})
-	wantError(t, err, "the SSH agent has taken more than")
-	a.wantPrompts(t, 2)
 }

@@ -48,12 +48,11 @@ type card struct {
 	delay   time.Duration
 	busy    sync.Mutex
 	prompts atomic.Int32
-	refused atomic.Int32 // long messages since the last call of wantRefusals
 }
 
 func (c *card) Sign(key ssh.PublicKey, message []byte) (*ssh.Signature, error) {
 	if len(message) > 256 {
-		c.refused.Add(1)
+		c.t.Errorf("the card was asked for a message of %d bytes", len(message))
 		return nil, errors.New("wrong length")
 	}
 	c.busy.Lock()
@@ -61,14 +60,6 @@ func (c *card) Sign(key ssh.PublicKey, message []byte) (*ssh.Signature, error) {
 	c.prompts.Add(1)
 	<-time.After(c.delay)
 	return c.Agent.Sign(key, message)
-}
-
-// wantRefusals requires how often the card was asked for a long message, which may happen only before protocol 5.
-func (c *card) wantRefusals(want int32) {
-	c.t.Helper()
-	if got := c.refused.Swap(0); got != want {
-		c.t.Errorf("the card was asked for %d messages of more than 256 bytes, want %d", got, want)
-	}
 }
 
 // cardOperator is the operator "ash". Its commands have no client key unless they name "app".
@@ -80,7 +71,6 @@ type cardOperator struct {
 
 func newCardOperator(t *testing.T, delay time.Duration, ran *sync.Map) *cardOperator {
 	o := &cardOperator{withoutAgent(t), &card{Agent: agent.NewKeyring(), t: t, delay: delay}, ran}
-	t.Cleanup(func() { o.card.wantRefusals(0) })
 	public, private, err := ed25519.GenerateKey(nil)
 	o.check(err)
 	o.check(o.card.Add(agent.AddedKey{PrivateKey: private}))
@@ -142,7 +132,7 @@ func TestSlowCardOperatorDoesEverything(t *testing.T) {
 func testCardOperator(t *testing.T, delay time.Duration) {
 	t.Parallel()
 	ran, finished := new(sync.Map), new(atomic.Int32)
-	stories := map[string]func(*cardOperator){"groups": (*cardOperator).upgradeGovernAndRecover, "nodes": (*cardOperator).changeNodesAndRebuild}
+	stories := map[string]func(*cardOperator){"groups": (*cardOperator).governAndRecover, "nodes": (*cardOperator).changeNodesAndRebuild}
 	for name, story := range stories {
 		t.Run(name, func(t *testing.T) {
 			story(newCardOperator(t, delay, ran))
@@ -175,9 +165,9 @@ func requireEveryCommand(t *testing.T, ran *sync.Map) {
 	}
 }
 
-// upgradeGovernAndRecover starts with six nodes of protocol 4, in groups of four.
-func (o *cardOperator) upgradeGovernAndRecover() {
-	o.foundWith(6, "--protocol 4 --group-size 4 --set rebalance=off", "ash")
+// governAndRecover starts with six nodes, in groups of four.
+func (o *cardOperator) governAndRecover() {
+	o.foundWith(6, "--group-size 4 --set rebalance=off", "ash")
 	o.awaitHealth()
 	o.asks(decides, 0, "complete", "client add --out archiver --rights backup --dir app --operator ash")
 	o.expect(0, "", "table create big --shards 2 --dir app")
@@ -186,10 +176,8 @@ func (o *cardOperator) upgradeGovernAndRecover() {
 		o.cli.Stdin(large).Output("put", fmt.Sprint("k", i), "--table", "big", "--dir", "app")
 	}
 	o.expect(0, "", "backup old --dir archiver")
-	o.card.wantRefusals(0)
-	o.expect(1, "needs protocol version 5", "restore old --table big --as copy")
-	o.card.wantRefusals(1)
-	o.upgrade()
+	o.changes("config set view-timeout 2s")
+	o.asks(connects, 0, "protocol version 8 is in force", "upgrade")
 
 	o.asks(connects, 0, "", "backup saved")
 	o.asks(connects+decides, 0, "restored table", "restore old --table big --as copy --dir app --operator ash")
@@ -207,18 +195,6 @@ func (o *cardOperator) upgradeGovernAndRecover() {
 	o.Stop(lost...)
 	o.changes(fmt.Sprintf("recover --destroyed %d,%d --yes", lost[0], lost[1]))
 	o.expect(0, "value", "get key --keyspace proposed --dir app")
-}
-
-// upgrade has the members submit two proposals. Before protocol 5, a read that has to be ordered
-// costs a further prompt, so these commands have no exact number.
-func (o *cardOperator) upgrade() {
-	for _, step := range [][2]string{{"complete", "config set view-timeout 2s"}, {"upgraded from version 4", "upgrade --yes"}} {
-		before := o.card.prompts.Load()
-		o.ran.Store(step[1], true)
-		o.expect(0, step[0], step[1])
-		o.t.Logf("at protocol 4, %s has caused %d prompts", step[1], o.card.prompts.Load()-before)
-	}
-	o.asks(connects, 0, "protocol version 8 is in force", "upgrade")
 }
 
 // look runs the commands that change nothing.
@@ -301,16 +277,4 @@ func (o *cardOperator) changeNodesAndRebuild() {
 		o.t.Errorf("the command has given up during a prompt: %s", out)
 	}
 	o.changes("config set login-ttl 8h")
-}
-
-// Before protocol 4 a restore deletes its target first, so it must find out earlier that the card refuses its pages.
-func TestCardOperatorLosesNothingBeforeTheUpgrade(t *testing.T) {
-	o := newCardOperator(t, 0, new(sync.Map))
-	o.foundWith(1, "--protocol 3", "ash")
-	o.expect(0, "", "backup saved")
-	o.card.refused.Store(0) // the record of the backup may be too long
-	o.expect(0, "", "put key newer --dir app")
-	o.expect(1, "needs protocol version 5", "restore saved --keyspace default --yes")
-	o.card.wantRefusals(1)
-	o.expect(0, "newer", "get key --dir app")
 }

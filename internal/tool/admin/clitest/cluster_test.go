@@ -16,10 +16,10 @@ func TestMain(m *testing.M) { testcluster.Main(m) }
 
 func TestOperatorCommands(t *testing.T) {
 	binary := testcluster.Tagma(t)
-	for name, test := range map[string]func(*cluster){"signatures": testSignatures, "groups": testGroups, "protocol1": testProtocol1, "fleets": testFleets,
+	for name, test := range map[string]func(*cluster){"signatures": testSignatures, "groups": testGroups, "one node": testOneNode, "fleets": testFleets,
 		"accusations": testAccusations, "convictions": testConvictions} {
 		t.Run(name, func(t *testing.T) {
-			if name != "signatures" && name != "protocol1" {
+			if name != "signatures" && name != "one node" {
 				testenv.FullTier(t)
 			}
 			t.Parallel()
@@ -83,17 +83,11 @@ func decode[T any](c *cluster, text string) (value T) {
 	return value
 }
 
-func testProtocol1(c *cluster) {
-	c.found(1, "--protocol 1")
-	for _, line := range []string{"config set view-timeout 2s", "client add --out app", "node drain 0", "group resize 4", "keyspace ls", "node replace 0 --propose p"} {
-		c.expect(1, "tagma upgrade", line)
-	}
-	c.eventually(0, "protocol 1", "status")
-	c.expect(0, "upgraded from version 1", "upgrade --yes")
+func testOneNode(c *cluster) {
+	c.found(1, "--set remove-liars=off")
 	c.expect(0, "`tagma config set remove-liars on`", "upgrade")
 	c.expect(0, "complete", "config set view-timeout 2s")
 	c.expect(0, `"view-timeout":"2s"`, "config ls -w json --dir c/operator")
-	c.expect(0, "(hash ", "keyspace ls")
 	c.expect(0, "OK", "put key again")
 	c.expect(0, "default", "keyspace ls")
 

@@ -1,18 +1,13 @@
 package clitest
 
 import (
-	"fmt"
 	"path/filepath"
 	"strings"
-
-	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
 func testFleets(c *cluster) {
-	c.found(1, "--protocol 5 --clients 70")
+	c.found(1, "--clients 70")
 	c.expect(0, "value", "get key --dir c/client-69")
-	c.expect(1, "tagma upgrade", "client add --out early --count 2")
-	c.expect(0, "upgraded", "upgrade --yes")
 
 	c.expect(0, "Give 70 clients", "client add --out hosts --count 70 --name web --keyspaces default")
 	c.expect(0, "value", "get key --dir hosts/web-70")
@@ -32,10 +27,7 @@ func testFleets(c *cluster) {
 	c.expect(0, "value", "get key --dir agents/agents-2")
 	c.expect(1, "read-only", "put key other --dir hosts/web-70")
 
-	c.expect(1, "--force", fmt.Sprint("client add --out large --count ", directory.MaxPrincipals))
-	for _, refused := range []string{"early", "again", "large"} {
-		if made, _ := filepath.Glob(c.path(refused)); made != nil {
-			c.t.Errorf("a refused command has made %s", strings.Join(made, " "))
-		}
+	if made, _ := filepath.Glob(c.path("again")); made != nil {
+		c.t.Errorf("a refused command has made %s", strings.Join(made, " "))
 	}
 }

@@ -3,22 +3,18 @@
 package clitest
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/node"
 )
 
 // askpass stands for the person whom OpenSSH asks before each signature, or for a password.
@@ -111,10 +107,10 @@ func (c *cluster) startSuccessor(dir string, nodes int) {
 	c.eventually(0, "value", "get key --dir app")
 }
 
-func TestAgentOperatorsFoundGrowUpgradeAndRecover(t *testing.T) {
+func TestAgentOperatorsFoundGrowAndRecover(t *testing.T) {
 	c := withoutAgent(t)
 	ash, birch, cedar := c.newAgentOperator("ash"), c.newAgentOperator("birch"), c.newAgentOperator("cedar")
-	c.foundWith(4, "--threshold 2 --protocol 3 --set rebalance=off", "ash", "birch", "cedar")
+	c.foundWith(4, "--threshold 2 --set rebalance=off", "ash", "birch", "cedar")
 	c.expect(0, "ok: operator", "config check ash")
 	sign := func(file string, signers ...*agentOperator) {
 		for _, o := range signers {
@@ -135,10 +131,10 @@ func TestAgentOperatorsFoundGrowUpgradeAndRecover(t *testing.T) {
 	c.Start(4, c.binary)
 	cedar.eventually(0, "", "status")
 
-	birch.eventually(0, "", "upgrade --propose upgrade")
-	birch.asks(1, 0, "current: no command", "proposal sign upgrade --dir app --operator birch")
-	sign("upgrade", cedar)
-	cedar.expect(0, "complete", "proposal submit upgrade")
+	birch.eventually(0, "", "config set view-timeout 2s --propose timeout")
+	birch.asks(1, 0, "current: no command", "proposal sign timeout --dir app --operator birch")
+	sign("timeout", cedar)
+	cedar.expect(0, "complete", "proposal submit timeout")
 	ash.expect(0, "complete", approved(ash, birch, "config set login-ttl 8h"))
 
 	c.Stop(0, 1, 2, 3, 4)
@@ -249,77 +245,4 @@ func TestAgentAndFileOperatorsRestoreAndRecoverAGroup(t *testing.T) {
 			t.Errorf("keyspace %s lacks its value", keyspace)
 		}
 	}
-}
-
-func TestRestoresWithLargerPagesOutlastAnUpgrade(t *testing.T) {
-	c := withoutAgent(t)
-	ash := c.newAgentOperator("ash")
-	c.expect(0, "", "keygen operator oak --name oak")
-	c.foundWith(1, "--threshold 1 --protocol 3", "ash", "oak")
-	large := strings.Repeat("x", 600<<10)
-	c.cli.Stdin(large).Output("put", "large", "--dir", "app")
-	c.expect(0, "", "backup saved --dir oak")
-
-	ctx, interrupt := context.WithCancel(t.Context())
-	defer interrupt()
-	begun := node.KeyspaceRestore{Backup: c.path("saved"), Keyspace: "default", As: "begun", Progress: func(_, _ int64) { interrupt() }}
-	if _, err := node.RestoreKeyspace(ctx, client.Options{Dir: c.path("oak"), Timeout: time.Minute}, begun); !client.Unknown(err) {
-		t.Fatalf("the restore was not interrupted: %v", err)
-	}
-	const restore = "restore saved --keyspace default --as "
-	for _, name := range []string{"proposed", "approved"} {
-		c.expect(0, "", restore+name+" --dir oak --propose "+name)
-		ash.expect(0, "", "proposal sign "+name)
-	}
-	ash.expect(0, "", "proposal submit approved")
-	ash.expect(0, "upgraded", "upgrade --yes")
-	ash.expect(0, "complete", "operator threshold 2") // so that no run can approve itself
-
-	ash.expect(0, "", restore+"begun --cancel")
-	c.expect(1, "write a new one", restore+"proposed --dir oak --proposal proposed")
-	c.expect(0, "restored", restore+"approved --dir oak")
-	if !strings.Contains(c.cli.Output("get", "large", "--keyspace", "approved", "--dir", "app"), large) {
-		t.Error("the approved restore lacks its value")
-	}
-}
-
-// OpenSSH's agent signs long requests itself where the cluster accepts no temporary key for them.
-func TestAgentOperatorNeedsNoUpgrade(t *testing.T) {
-	c := withoutAgent(t)
-	o := c.newAgentOperator("ash")
-	c.foundWith(1, "--protocol 2", "ash")
-	large := strings.Repeat("x", 600<<10)
-	c.cli.Stdin(large).Output("put", "large", "--dir", "app")
-	o.expect(0, "complete", "config set view-timeout 2s")
-	for version := 3; version <= 5; version++ {
-		o.expect(0, "upgraded", fmt.Sprint("upgrade --yes --to ", version))
-		saved, copied := fmt.Sprint("saved", version), fmt.Sprint("copy", version)
-		if out := o.expect(0, "", "backup "+saved); strings.Contains(out, "SSH agent") {
-			t.Errorf("at protocol %d, the backup reports %s", version, out)
-		}
-		o.expect(0, "restored", "restore "+saved+" --keyspace default --as "+copied)
-		if !strings.Contains(c.cli.Output("get", "large", "--keyspace", copied, "--dir", "app"), large) {
-			t.Errorf("at protocol %d, the restored keyspace lacks its value", version)
-		}
-	}
-}
-
-// The operator works with nodes of the last release, and with a mix of builds.
-// That release's command-line tool keeps connecting.
-func TestAgentOperatorNeedsNoNewNodes(t *testing.T) {
-	c := withoutAgent(t)
-	o, released := c.newAgentOperator("ash"), *c
-	released.binary = compat.NewestRelease.Binary(t)
-	released.cli = testcluster.NewCLI(t, released.binary, "SSH_AUTH_SOCK="+o.socket(), "TAGMA_TIMEOUT=1m").In(c.path("."))
-	released.foundWith(2, "--group-size 2 --set rebalance=off", "ash")
-	o.expect(0, "", "backup saved")
-	for id := range 2 {
-		o.expect(0, "complete", fmt.Sprintf("config set login-ttl %dh", id+1))
-		o.expect(0, "restored", fmt.Sprint("restore saved --keyspace default --as copy", id))
-		c.Stop(id)
-		c.Start(id, c.binary)
-		released.eventually(0, "OK", fmt.Sprint("put restarted yes --dir app --keyspace copy", id))
-	}
-	released.expect(0, "value", "get key --keyspace copy1 --dir app")
-	released.expect(0, "", "node ls --dir ash")
 }

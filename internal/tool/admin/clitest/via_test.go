@@ -23,12 +23,12 @@ func TestOneForwardedPortServesEveryCommand(t *testing.T) {
 	}
 	cli := testcluster.NewCLI(t, binary, "TAGMA_DIR=c", "TAGMA_TIMEOUT=1m", "TAGMA_VIA="+strings.TrimPrefix(actual[0], "--address=")).In(root)
 	c := &cluster{testcluster.Attach(t, filepath.Join(root, "c")), t, binary, cli}
-	cli.Init("c", 4, "--protocol=4")
+	cli.Init("c", 4)
 	c.StartAll(binary, actual...)
 	c.eventually(0, "", "status")
 	for _, step := range [][2]string{
 		{"put key value", "OK"},
-		{"upgrade --yes", "version 8"},
+		{"upgrade", "version 8"},
 		{"client add --out archiver --rights backup", "archiver"},
 		{"backup series --incremental --dir archiver", "series"},
 		{"backup full", "full"},
