@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
@@ -91,7 +92,7 @@ func TestAllAddressesChangeAtOnce(t *testing.T) {
 
 func TestNodeLearnsItsAddressAfterAnAbsence(t *testing.T) {
 	testenv.FullTier(t)
-	c := newCluster(t, 4, nil)
+	c := newCluster(t, 4, func(*client.Genesis) {})
 	x, address := c.client("old"), testport.Address(t)
 	c.check(c.increment(x, "shop"))
 	file, err := os.Create(c.path("nodes.log"))

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -22,7 +21,7 @@ type excusing struct {
 
 func (h excusing) Excuses(e Excuse, _ model.Moment) bool { return slices.Contains(h.granted, e) }
 
-var everyExcuse = []Excuse{Rebuilt, WrongClocks, NoRenewals, NodeDown, LostHistory, OldProtocol}
+var everyExcuse = []Excuse{Rebuilt, WrongClocks, NoRenewals, NodeDown, LostHistory}
 
 // wantExcuses requires that a check finds a violation, except with each of some excuses.
 func wantExcuses(t *testing.T, what string, check func(*Run) error, valid ...Excuse) {
@@ -104,14 +103,5 @@ func TestLockPassesOnOnlyAfterAReleaseOrAnExpiry(t *testing.T) {
 				t.Errorf("%+v gives %v", c, err)
 			}
 		})
-	}
-}
-
-func TestOlderProgramsGetNoApplicationThatTheyCannotServe(t *testing.T) {
-	if got := Unsupported(protocol.Timestamps.Since() - 1); !slices.Contains(got, "undo") || slices.Contains(got, "bank") {
-		t.Errorf("a program without timestamps lacks %q", got)
-	}
-	if got := Unsupported(protocol.Newest); got != nil {
-		t.Errorf("this build lacks %q", got)
 	}
 }

@@ -43,7 +43,6 @@ const (
 	NoRenewals                // a correct client may have been unable to renew a lease while its group's time went on
 	NodeDown                  // a node has been stopped or disturbed
 	LostHistory               // a compaction, or a restore that was cancelled, may have ended a watch
-	OldProtocol               // the cluster may run the protocol version before its program's
 )
 
 // Keys describes new client keys.

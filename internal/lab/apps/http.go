@@ -11,7 +11,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/model"
@@ -32,9 +31,8 @@ type batchOp struct {
 // batchResult is the result of one, or the error of a whole batch.
 type batchResult struct{ Value, Error, Outcome string }
 
-// err is nil also for a release from before batches, so that such a binary can still be tested.
 func (b batchResult) err() error {
-	if b.Error == "" || strings.HasPrefix(b.Error, "there is no POST /v1/batch") {
+	if b.Error == "" {
 		return nil
 	}
 	return errors.New(b.Error)

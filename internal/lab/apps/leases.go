@@ -94,9 +94,6 @@ func (x *leaseholder) grant(ctx context.Context, d *Dataset) error {
 				return err
 			}
 			x.keys = append(x.keys, key)
-			if x.Excuses(OldProtocol, x.granted) { // protocol 3 confines a lease to one route
-				break
-			}
 		}
 		return nil
 	})

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
@@ -75,9 +74,6 @@ func (r *Run) startStreams(ctx context.Context) error {
 	r.streams = &streamRun{dynamoRun: r.dynamo, opening: make(slowLock, 1)}
 	r.streams.replace("")
 	r.atEnd(Streams, r.streams.onStream((*stream).audit))
-	if !protocol.Has(r.Genesis().Protocol, protocol.Timestamps) { // the steps fail until the upgrade
-		return nil
-	}
 	return r.Patience.Require(ctx, model.Bystanders, "creating a table with a stream", func() error {
 		_, err := r.streams.current(ctx)
 		return err

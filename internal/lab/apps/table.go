@@ -3,8 +3,6 @@ package apps
 import (
 	"context"
 	"time"
-
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // Step makes a few calls, and checks their answers. An error that is no *model.Violation is a failed call, which faults may cause.
@@ -19,19 +17,8 @@ type Application struct {
 	setUp    func(*Run, context.Context) error // before any fault; may be nil
 	caller   func(*Run) Step                   // no two steps of one caller overlap
 	competes bool                              // with others for the bank's keys
-	needs    protocol.Feature                  // see Unsupported; 0: none
 	hasty    bool                              // see Options.Impatient
 	private  bool                              // its data is in no Dataset, so a rebuilt cluster voids its checks
-}
-
-// Unsupported returns the applications that cannot work with a program whose newest protocol is this version.
-func Unsupported(version int) (names []string) {
-	for _, a := range All {
-		if !protocol.Has(version, a.needs) {
-			names = append(names, a.Name)
-		}
-	}
-	return names
 }
 
 // The applications to which other code refers.
@@ -77,12 +64,12 @@ var All = []Application{
 	{Name: "cache", Callers: 1, Period: 2 * time.Second, caller: (*Run).caches},
 	{Name: "catalog", Callers: 1, Period: 3 * time.Second, caller: (*Run).changeCatalog, hasty: true, private: true},
 	{Name: "compaction", Callers: 1, Period: 2 * time.Second, caller: (*Run).compactBlobs, private: true},
-	{Name: "undo", Callers: 1, Period: 3 * time.Second, caller: (*Run).undoMistakes, needs: protocol.Timestamps},
+	{Name: "undo", Callers: 1, Period: 3 * time.Second, caller: (*Run).undoMistakes},
 	{Name: "verified", Callers: 1, Period: time.Second, caller: (*Run).verifiedReads},
 	{Name: "stale", Callers: 1, Period: 2 * time.Second, caller: (*Run).staleReads},
 	{Name: Etcd, Callers: 1, Period: time.Second, setUp: (*Run).openVault, caller: (*Run).etcdCalls},
 	{Name: "http", Callers: 1, Period: 2 * time.Second, setUp: (*Run).serveTables, caller: (*Run).httpBatches},
 	{Name: DynamoDB, Callers: DynamoDBCallers, Period: 2 * time.Second, setUp: (*Run).startDynamoDB, caller: (*Run).dynamoCalls},
-	{Name: Streams, Callers: StreamsCallers, Period: time.Second, setUp: (*Run).startStreams, caller: (*Run).streamCalls, needs: protocol.Timestamps},
+	{Name: Streams, Callers: StreamsCallers, Period: time.Second, setUp: (*Run).startStreams, caller: (*Run).streamCalls},
 	{Name: "reader", Callers: 1, Period: 3 * time.Second, setUp: (*Run).openReader, caller: (*Run).scans, competes: true},
 }

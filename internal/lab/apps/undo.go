@@ -40,9 +40,6 @@ func (r *Run) undoMistakes() Step {
 		u := &undo{Run: r, data: []*Dataset{r.Shop, r.Bank}[rand.IntN(2)], prefix: r.Unique("undo")}
 		called := model.Now()
 		err := u.step(ctx)
-		if errors.Is(err, errors.ErrUnsupported) && r.Excuses(OldProtocol, called) {
-			return nil
-		}
 		return excuse(err, u.data.Ledger.RolledBack(called) || r.Excuses(Rebuilt, called))
 	}
 }

@@ -69,7 +69,7 @@ func mixCmd() *cobra.Command {
 		cmd.Long += "\n  " + strings.Join(line, " ")
 	}
 	f := cmd.Flags()
-	f.StringVar(&c.Binary, "binary", "bin/tagma", "the `file` to test, which may be a release with protocol 3 or later")
+	f.StringVar(&c.Binary, "binary", "bin/tagma", "the `file` to test, which may be the last release")
 	f.StringVar(&queue, "queue", "", "test a custom machine: the programs queue and queue-v1 in this `directory`")
 	cmd.MarkFlagsMutuallyExclusive("binary", "queue")
 	f.Uint64Var(&c.Seed, "seed", 0, "`number` of the first run (default: a random one)")

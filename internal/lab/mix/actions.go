@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -53,7 +52,7 @@ func (t *turn) set(ctx context.Context, name, value string) error {
 
 func (t *turn) quota(ctx context.Context) error {
 	name, limit := "keyspace-quota", fmt.Sprint(quotaKiB, "KiB")
-	shared := t.inForce(protocol.SharedQuotas) && t.random.IntN(3) > 0
+	shared := t.random.IntN(3) > 0
 	if shared {
 		name, limit = pick(t.random, bankQuota, shopQuota), "1KiB"
 	}
@@ -256,26 +255,4 @@ func (t *turn) dump(ctx context.Context) error {
 		pairs = append(pairs, kv.KV{Key: []byte(record.Key), Value: []byte(record.Value), Version: 1}) // it has no versions
 	}
 	return t.apps.Judge(t.apps.Bank, pairs, model.Since(called), 0)
-}
-
-func (t *turn) upgrade(ctx context.Context) error {
-	if !t.outdated.Load() {
-		return nil
-	}
-	r := t.operate(ctx, "upgrade", "--yes")
-	// It is refused while any node is down, so one try would seldom succeed before the faults end.
-	for try := 1; try < 5 && r.outcome == model.NotDone && launch.Sleep(ctx, time.Duration(try)*time.Second); try++ {
-		r = t.operate(ctx, "upgrade", "--yes")
-	}
-	if err := r.err(); err != nil {
-		return err
-	}
-	v, err := query[struct{ Protocol, Supported int }](ctx, t, "upgrade")
-	if err != nil {
-		return err
-	} else if v.Protocol < v.Supported {
-		return model.Outcomes.Violated("protocol %d is in force after the upgrade to %d", v.Protocol, v.Supported)
-	}
-	t.outdated.Store(false)
-	return nil
 }

@@ -2,23 +2,15 @@ package mix
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/server/auditlog"
 )
-
-// hasStartFlag reports whether a binary knows a flag of `tagma start`, which earlier releases may not.
-func hasStartFlag(ctx context.Context, binary, flag string) (bool, error) {
-	help, err := exec.CommandContext(ctx, binary, "start", "--help").Output()
-	return bytes.Contains(help, []byte(flag)), err
-}
 
 // auditLog lies on the disk that fills up, and outlives the node's directory.
 func (n *node) auditLog() string {
@@ -27,17 +19,11 @@ func (n *node) auditLog() string {
 
 // auditFlags has every other node record reads, which must not change its ordered lines.
 func (n *node) auditFlags() []string {
-	if !n.site.run.audited {
-		return nil
-	}
 	return []string{"--audit-log", n.auditLog(), fmt.Sprint("--audit-reads=", n.ID%2 == 1)}
 }
 
 // compareAuditLogs judges the logs of the correct nodes.
 func (s *site) compareAuditLogs() error {
-	if !s.run.audited {
-		return nil
-	}
 	var copies []*auditlog.Copy
 	for _, n := range s.all() {
 		text, err := os.ReadFile(n.auditLog())

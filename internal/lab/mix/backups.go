@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/apps"
 	"github.com/tagma-db/tagma/internal/lab/model"
 )
@@ -22,7 +21,6 @@ import (
 type backup struct {
 	path      string
 	taken     model.Span
-	outdated  bool   // it may have the previous protocol version
 	switching bool   // it may have version 2 of the queue
 	output    string // names the data that it cannot restore
 }
@@ -94,7 +92,7 @@ func (t *turn) incrementalBackup(ctx context.Context) error {
 }
 
 func (t *turn) takeBackup(ctx context.Context, dir string, flags ...string) (backup, error) {
-	b, called := backup{outdated: t.outdated.Load()}, model.Now()
+	b, called := backup{}, model.Now()
 	r := t.operate(ctx, append([]string{"backup", dir}, flags...)...)
 	if r.code == exitBad {
 		return b, model.WayBack.Violated("a backup finds damage in a series that no fault has touched: %v", r.err())
@@ -129,8 +127,7 @@ func (t *turn) prune(ctx context.Context) error {
 	r := t.operate(ctx, "backup", "prune", t.series(), "--keep", strconv.Itoa(keep))
 	left := slices.DeleteFunc(slices.Clone(before), func(b backup) bool { return !exists(t.path(b.path)) })
 	all, _ := fs.Glob(os.DirFS(t.path(t.series())), "[0-9]*") // the pattern is valid
-	// After an unstaged restore, it may also keep the last backup that has the target.
-	surplus := len(left) > keep && !t.has(entryUpgrade)
+	surplus := len(left) > keep
 	if r.outcome == model.NotDone && len(left) < len(before) || r.outcome == model.Done && surplus || len(all) < min(keep, len(before)) {
 		return model.Outcomes.Violated("%d of %d backups are left after the command %v has exited with %d", len(left), len(before), r.args, r.code)
 	}
@@ -166,12 +163,8 @@ func (t *turn) restoreAny(ctx context.Context, d *apps.Dataset) error {
 	if t.random.IntN(4) == 0 {
 		return t.restoreCopy(ctx, d, b)
 	}
-	if !t.inForce(protocol.StagedRestores) {
-		return t.restore(ctx, d, b)
-	}
-	unstaged := t.has(entryUpgrade) && d.Ledger.RolledBack(0) // such a restore may be unfinished, and cancelling it leaves no data
 	switch variant := t.random.IntN(4); {
-	case variant == 0 && !unstaged && d != t.apps.Vault: // whose restore needs consent for its users
+	case variant == 0 && d != t.apps.Vault: // whose restore needs consent for its users
 		return t.cancelRestore(ctx, d, b)
 	case variant <= 1:
 		return t.restore(ctx, d, b, keepAccess)
@@ -282,7 +275,6 @@ func (t *turn) restoringCluster(b backup) func(context.Context) (string, error) 
 		end := t.apps.LoseDynamoTable(func(*apps.Dataset) bool { return true })
 		t.apps.EndStream()
 		end(model.Done)
-		t.outdated.Store(b.outdated)
 		t.access.agreeToOldUsers()
 		return dir, nil
 	}

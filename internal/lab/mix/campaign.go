@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/apps"
 	"github.com/tagma-db/tagma/internal/lab/model"
 )
@@ -24,14 +23,10 @@ type Campaign struct {
 }
 
 // Run returns the seeds that have violated the model.
-func (c *Campaign) Run(ctx context.Context) (failed []uint64, _ error) {
-	newest, err := newestProtocol(ctx, c.Binary)
-	if err != nil {
+func (c *Campaign) Run(ctx context.Context) (failed []uint64, err error) {
+	if err := checkBinary(ctx, c.Binary); err != nil {
 		return nil, err
-	} else if !protocol.Has(newest-1, protocol.Transactions) { // which the applications need
-		c.Without = append(c.Without, entryUpgrade)
 	}
-	c.Without = append(c.Without, apps.Unsupported(newest)...)
 	if c.dynamoCaller == nil && !servesDynamoDB(ctx, c.Binary) {
 		c.Without = append(c.Without, apps.DynamoDB)
 	}

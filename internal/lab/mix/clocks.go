@@ -23,7 +23,7 @@ func (n *node) clockFile() string {
 }
 
 func (n *node) clockFlags() []string {
-	if r := n.site.run; !r.has(entryClocks) || !r.skewable {
+	if !n.site.run.has(entryClocks) {
 		return nil
 	}
 	return []string{"--clock-error-file", n.clockFile()}
@@ -45,9 +45,6 @@ func setClocks(clocks []wrongClock, steps int) (err error) {
 // skewClocks makes the clocks of any number of nodes jump and drift, and then kills a node.
 // A wrong clock does not count towards f, so every group must keep serving.
 func (t *turn) skewClocks(ctx context.Context) (err error) {
-	if !t.skewable {
-		return nil
-	}
 	defer t.start()()
 	upTo := func(most time.Duration) time.Duration { return time.Duration(t.random.Int64N(int64(2*most))) - most }
 	var wrong, right []wrongClock

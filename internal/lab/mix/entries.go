@@ -55,7 +55,6 @@ const (
 	entryReplay     = "login-replay"
 	entryAgent      = "ssh-agent"
 	entryRecover    = "recover"
-	entryUpgrade    = "upgrade"
 	entryClocks     = "clocks"
 	entryCut        = "cut"
 	entryCutLink    = "cut-link"
@@ -103,7 +102,6 @@ var entries = append(applicationEntries(), []entry{
 	{name: "restore-table", list: action, do: (*turn).restoreTable},
 	{name: "restore-cluster", list: action, do: (*turn).restoreCluster, most: 2, late: true},
 	{name: entryRecover, list: action, do: (*turn).recoverGroups},
-	{name: entryUpgrade, list: action, do: (*turn).upgrade, most: 4, once: true},
 
 	{name: "kill", list: fault, layers: processes, do: (*turn).kill},
 	{name: "pause", list: fault, layers: processes, do: (*turn).pause},

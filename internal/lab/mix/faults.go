@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/examples/queue"
 	"github.com/tagma-db/tagma/internal/base/quorum"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/apps"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/launch"
@@ -245,7 +244,7 @@ func (t *turn) fillDisk(ctx context.Context) error {
 		return errors.Is(t.apps.Shop.Write(ctx, t.apps.Shop.RandomKey(), t.unique("v")), client.ErrNoSpace)
 	})
 	readable := slices.DeleteFunc(t.apps.Datasets(), func(d *apps.Dataset) bool { return err != nil || d.Ledger.RolledBack(model.Now()) })
-	if err == nil && t.inForce(protocol.SizedCopies) {
+	if err == nil {
 		err = t.moveOntoFullDisks(ctx)
 	}
 	t.linger(ctx)

@@ -141,9 +141,6 @@ func (t *turn) resume(ctx context.Context) error {
 			err = t.set(ctx, name, value)
 		}
 	}
-	if err == nil {
-		err = t.upgrade(ctx)
-	}
 	return cmp.Or(err, t.apps.WriteAll(ctx))
 }
 

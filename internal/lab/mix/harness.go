@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/apps"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/launch"
@@ -44,18 +43,15 @@ func (h harness) Excuses(e apps.Excuse, since model.Moment) bool {
 	case apps.WrongClocks:
 		return h.has(entryClocks)
 	case apps.NoRenewals:
-		return h.underWaySince(since, leaseExcuses...) || !h.inForce(protocol.ShortOutages)
+		return h.underWaySince(since, leaseExcuses...)
 	case apps.NodeDown:
 		return !s.upSince(since)
 	case apps.LostHistory: // in a long outage, a table compacts by itself what a watch still needs
 		return h.has("compact") || h.underWaySince(since, "restore-keyspace", "restore-table", entryRestoreSteps) || !s.upSince(since)
-	case apps.OldProtocol:
-		return h.outdated.Load()
 	}
 	return false
 }
 
-// AddKeys adds only a few if the cluster lacks the command for many keys.
 func (h harness) AddKeys(ctx context.Context, k apps.Keys) (dirs []string, _ error) {
 	t := h.turn(h.current.Load(), "setup", 0)
 	var flags []string
@@ -65,14 +61,14 @@ func (h harness) AddKeys(ctx context.Context, k apps.Keys) (dirs []string, _ err
 	if k.Keyspaces != "" {
 		flags = append(flags, "--keyspaces", k.Keyspaces)
 	}
-	if k.Count > 1 && h.inForce(protocol.ManyClients) {
-		parent, err := t.addClient(ctx, k.Prefix, append(flags, "--count", strconv.Itoa(k.Count), "--force")...)
+	if k.Count > 1 {
+		parent, err := t.addClient(ctx, k.Prefix, append(flags, "--count", strconv.Itoa(k.Count))...)
 		for i := range k.Count {
 			dirs = append(dirs, h.path(parent, fmt.Sprint(parent, "-", i+1)))
 		}
 		return dirs, err
 	}
-	for range min(k.Count, 4) {
+	for range k.Count {
 		name, err := t.addClient(ctx, k.Prefix, flags...)
 		if err != nil {
 			return nil, err

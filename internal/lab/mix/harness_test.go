@@ -4,13 +4,12 @@ import (
 	"io"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/apps"
 	"github.com/tagma-db/tagma/internal/lab/model"
 )
 
 func TestOnlySomeFaultsExcuseALostLease(t *testing.T) {
-	r, granted := &run{journal: newJournal(io.Discard, nil), newest: protocol.Newest}, model.Now()
+	r, granted := &run{journal: newJournal(io.Discard, nil)}, model.Now()
 	r.current.Store(&site{})
 	want := func(excused bool, renewed model.Moment, by string) {
 		t.Helper()

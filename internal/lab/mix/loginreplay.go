@@ -8,7 +8,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -17,11 +16,8 @@ import (
 const visitor = "visitor"
 
 // recordLogins signs a login of each form. The single-use one must never work again, which auditUsers
-// also checks after restores. The legacy one must not work while the operators have turned that form off.
+// also checks after restores. The legacy one must not work once the operators have turned that form off.
 func (t *turn) recordLogins(ctx context.Context) error {
-	if !t.inForce(protocol.SingleUseLogins) {
-		return nil
-	}
 	appKey, err := client.ReadKey(t.path(appDir, client.KeyFile))
 	if err != nil {
 		return err
@@ -39,7 +35,7 @@ func (t *turn) recordLogins(ctx context.Context) error {
 			return model.Revocation.Violated("a legacy login works although that form is turned off")
 		}
 	}
-	return errors.Join(err, t.replayRecorded(ctx), t.set(ctx, directory.LegacyLoginsName, "on"))
+	return errors.Join(err, t.replayRecorded(ctx))
 }
 
 func (t *turn) logInVisitor(ctx context.Context, signer auth.Signer, app auth.PublicKey) error {

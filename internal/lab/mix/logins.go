@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
@@ -17,9 +16,6 @@ const shortLoginTTL = 6 * time.Second
 // expireLogin logs a new user in under a short TTL, and then lifts that. The login must expire
 // all the same, and from then on auditUsers requires that it never works again.
 func (t *turn) expireLogin(ctx context.Context) error {
-	if !t.inForce(protocol.LoginExpiry) {
-		return nil
-	}
 	user := t.unique("guest")
 	err := t.set(ctx, directory.LoginTTLName, shortLoginTTL.String())
 	if err == nil {

@@ -83,7 +83,7 @@ func (t *turn) announceLoss(named func(*apps.Dataset) bool) func(model.Outcome) 
 		ends = append(ends, d.Ledger.Lose())
 		if d == t.apps.Vault {
 			t.access.agreeToOldUsers()
-			if t.outdated.Load() || t.site.tainted.Load() { // protocol 3 only warns, and a liar can hide the loss
+			if t.site.tainted.Load() { // a liar can hide the loss
 				t.access.logins.Agree(t.access.logins.Revoked()...)
 			}
 		}
@@ -210,7 +210,7 @@ func (t *turn) repair(ctx context.Context, step []string, groups []brokenGroup, 
 	destroyed := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !slices.Contains(ids, n.String()) || n.revived.Load() })
 	var keys []string
 	for _, n := range destroyed {
-		if !n.faulty() && !t.outdated.Load() { // the suspect's key may be changing, and protocol 3 only evicts
+		if !n.faulty() { // the suspect's key may be changing
 			keys = append(keys, cmp.Or(keyIn(n.Dir), keyIn(n.awayDir())))
 		}
 	}

@@ -66,12 +66,8 @@ type run struct {
 	durations durations
 	queueRun
 
-	current  atomic.Pointer[site]
-	lying    atomic.Bool // see preset.steadyLiar
-	outdated atomic.Bool // the cluster may still run the previous protocol version
-	newest   int         // protocol version of the binary
-	audited  bool        // it can write an audit log
-	skewable bool        // its clock can be made wrong
+	current atomic.Pointer[site]
+	lying   atomic.Bool // see preset.steadyLiar
 }
 
 func newRun(o Options, operations io.Writer) *run {

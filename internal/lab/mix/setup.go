@@ -3,15 +3,12 @@ package mix
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
@@ -30,32 +27,15 @@ const (
 	appDir       = "app"
 )
 
-// newestProtocol returns the version that a binary gives a new cluster.
-func newestProtocol(ctx context.Context, binary string) (int, error) {
-	var version struct{ Protocol int }
-	out, err := exec.CommandContext(ctx, binary, "version", "-w", "json").Output()
-	if err = cmp.Or(err, json.Unmarshal(out, &version)); err != nil {
-		return 0, fmt.Errorf("%s version: %w; build it with `make build`, or name it with --binary", binary, err)
+func checkBinary(ctx context.Context, binary string) error {
+	if err := exec.CommandContext(ctx, binary, "version").Run(); err != nil {
+		return fmt.Errorf("%s version: %w; build it with `make build`, or name it with --binary", binary, err)
 	}
-	return version.Protocol, nil
-}
-
-// inForce reports whether the cluster is certain to have a feature.
-func (r *run) inForce(f protocol.Feature) bool {
-	if r.outdated.Load() {
-		return protocol.Has(r.newest-1, f)
-	}
-	return protocol.Has(r.newest, f)
+	return nil
 }
 
 func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
-	if r.newest, err = newestProtocol(ctx, r.Binary); err != nil {
-		return nil, err
-	}
-	if r.audited, err = hasStartFlag(ctx, r.Binary, "--audit-log"); err != nil {
-		return nil, err
-	}
-	if r.skewable, err = hasStartFlag(ctx, r.Binary, "--clock-error-file"); err != nil {
+	if err := checkBinary(ctx, r.Binary); err != nil {
 		return nil, err
 	}
 	if err := os.Mkdir(r.path(clustersDir), 0o700); err != nil {
@@ -76,10 +56,6 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 	}
 	if r.steadyLiar { // it is convicted, and must keep its seats
 		flags = append(flags, "--set", "remove-liars=off")
-	}
-	if r.has(entryUpgrade) {
-		flags = append(flags, "--protocol", strconv.Itoa(r.newest-1))
-		r.outdated.Store(true)
 	}
 	var addresses []string
 	for id := range r.nodes() {

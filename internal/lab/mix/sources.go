@@ -9,7 +9,7 @@ import (
 
 // findLoad keeps reading one keyspace until the commands show its load. A keyspace that nobody uses must never have any.
 func (t *turn) findLoad(ctx context.Context) error {
-	type described struct{ Load *float64 } // nil with a release that does not show it
+	type described struct{ Load float64 }
 	busy, idle := t.unique("scrap"), t.unique("scrap")
 	defer t.start()()
 	return t.Patience.Require(ctx, model.Outcomes, "showing the load of a busy keyspace", func() error {
@@ -18,11 +18,11 @@ func (t *turn) findLoad(ctx context.Context) error {
 				return err
 			}
 		}
-		if k, _ := query[described](ctx, t, "keyspace", "describe", idle); k.Load != nil && *k.Load > 0 {
-			return model.Outcomes.Violated("keyspace %s is idle, but is shown with a load of %v", idle, *k.Load)
+		if k, _ := query[described](ctx, t, "keyspace", "describe", idle); k.Load > 0 {
+			return model.Outcomes.Violated("keyspace %s is idle, but is shown with a load of %v", idle, k.Load)
 		}
 		k, err := query[described](ctx, t, "keyspace", "describe", busy)
-		if err == nil && k.Load != nil && *k.Load <= 0 {
+		if err == nil && k.Load <= 0 {
 			return errors.New("it has none")
 		}
 		return err

@@ -1,7 +1,6 @@
 package mix
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -14,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // agentSocket is in the run's directory, which is the working directory of its commands.
@@ -31,19 +29,9 @@ func (c smartCard) Sign(key ssh.PublicKey, message []byte) (*ssh.Signature, erro
 }
 
 // moveKeyToAgent serves an SSH agent until ctx ends, and leaves it the only copy of the operator's
-// key. All commands of the run then depend on it. A binary without that feature keeps the file.
+// key. All commands of the run then depend on it.
 func (r *run) moveKeyToAgent(ctx context.Context, s *site) error {
-	if r.outdated.Load() && !r.inForce(protocol.DelegatedRequests) && r.Seed%2 == 0 { // only a key file can restore a keyspace before the upgrade
-		return nil
-	}
-	help, err := r.program("keygen", "operator", "--help").Output()
-	if err != nil || !bytes.Contains(help, []byte("--ssh-key")) {
-		return err
-	}
-	dir, keys := r.path(s.operator()), agent.NewKeyring()
-	if protocol.Has(r.newest, protocol.DelegatedRequests) {
-		keys = smartCard{keys}
-	}
+	dir, keys := r.path(s.operator()), smartCard{agent.NewKeyring()}
 	private, err := files.ReadKey(filepath.Join(dir, files.KeyFile))
 	if err != nil {
 		return err
@@ -66,7 +54,7 @@ func (r *run) moveKeyToAgent(ctx context.Context, s *site) error {
 // signWithAgent changes a harmless setting with a proposal, for which the client's key connects. Half
 // of the time it uses only the operator's directory instead, so that a temporary key connects and submits.
 func (t *turn) signWithAgent(ctx context.Context) error {
-	if t.random.IntN(2) == 0 && t.inForce(protocol.ProposedUpgrades) {
+	if t.random.IntN(2) == 0 {
 		return t.operate(ctx, "config", "set", "balance-tolerance", pick(t.random, "10", "11"), "--dir", t.site.operator()).err()
 	}
 	file := t.unique("proposal")

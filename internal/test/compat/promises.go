@@ -12,9 +12,21 @@ import (
 	"github.com/spf13/pflag"
 )
 
+// removed lists the facts of the last release that this build has dropped on purpose.
+// The changelog gives the step for each.
+var removed = []string{
+	"tagma init --protocol int",
+	"notes init --protocol int",
+	"tagma init: TAGMA_PROTOCOL",
+	"tagma sim --protocol int",
+	"tagma sim: TAGMA_PROTOCOL",
+	"config set legacy-logins on",
+	"init --set legacy-logins=on",
+}
+
 // Superset requires that facts, observed of this build, include every line of the file
 // NAME.RELEASE.txt, which scripts/golden.sh recorded by running the same test on the
-// source of the release.
+// source of the release. The lines in removed are exempt.
 func Superset(t testing.TB, name string, facts []string) {
 	t.Helper()
 	facts = slices.Compact(slices.Sorted(slices.Values(facts)))
@@ -30,7 +42,7 @@ func Superset(t testing.TB, name string, facts []string) {
 		released, err := os.ReadFile(file)
 		check(t, err)
 		for line := range strings.SplitSeq(strings.TrimSpace(string(released)), "\n") {
-			if _, found := slices.BinarySearch(facts, line); !found {
+			if _, found := slices.BinarySearch(facts, line); !found && !slices.Contains(removed, line) {
 				t.Errorf("%s: released, but missing or changed in this build: %s", filepath.Base(file), line)
 			}
 		}
