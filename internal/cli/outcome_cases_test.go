@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -121,7 +122,7 @@ var faultSuites = []faultSuite{
 		{line: "group resize 1 $D"},
 		{line: "node add --address $A --out $T/n $D"},
 	}},
-	{name: "upgrade", start: previousProtocol, fresh: true, cases: []faultCase{{line: "upgrade --yes $D"}}},
+	{name: "upgrade", start: withSecondMachineVersion, fresh: true, cases: []faultCase{{line: "upgrade --machine 2 $D"}}},
 	{name: "moves", start: lostGroup, fresh: true, cases: []faultCase{
 		{line: "keyspace move default 1 $D"},
 		{line: "move cancel 1 $D", setup: "keyspace move default 1 $D"},
@@ -187,10 +188,13 @@ func twoNodes(t *testing.T) *testcluster.Cluster {
 	return testcluster.Start(t, stillGenesis(2), node.Options{})
 }
 
-func previousProtocol(t *testing.T) *testcluster.Cluster {
-	g := stillGenesis(1)
-	g.Protocol--
-	return testcluster.Start(t, g, node.Options{})
+// versionedStore is the key-value store with a second version that changes nothing.
+type versionedStore struct{ kv.Machine }
+
+func (versionedStore) MachineVersions() (oldest, newest int) { return 1, 2 }
+
+func withSecondMachineVersion(t *testing.T) *testcluster.Cluster {
+	return testcluster.Start(t, stillGenesis(1), node.Options{Machine: versionedStore{}})
 }
 
 // lostGroup has two groups of one node each. Group 1 owns almost nothing, and does not run.

@@ -26,8 +26,7 @@ func (c *connection) events(r *http.Request) (page eventPage, err error) {
 			return page, badRequest(err.Error())
 		}
 	}
-	v, err := c.view()
-	if err != nil {
+	if _, err := c.view(); err != nil {
 		return page, err
 	}
 	page.Kinds = directory.EventKindNames()

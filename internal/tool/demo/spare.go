@@ -95,10 +95,6 @@ func (n *narrator) run(ctx context.Context, since time.Time, ready *atomic.Bool)
 
 // tell prints the new events. If it cannot read them, the next call does.
 func (n *narrator) tell(ctx context.Context, since time.Time) {
-	s, err := n.conn.Directory(ctx)
-	if err != nil {
-		return
-	}
 	h, err := health.ReadHistory(ctx, n.conn, health.EventFilter{Kinds: 1<<directory.EventConviction | 1<<directory.EventGroup, After: n.seen, Since: since})
 	if err != nil {
 		return

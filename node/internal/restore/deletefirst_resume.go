@@ -85,9 +85,6 @@ func (p *preparation) resumeKept(ctx context.Context, begun control.RestoreState
 func (p *preparation) findPlan(ctx context.Context, access accessFilter, root wire.Digest) (found bool, _ error) {
 	usual := p.plan.signable
 	for _, signable := range []bool{usual, !usual} {
-		if !signable && p.cluster.Conn.AgentSignsRequests() && !p.Cancel { // a cancellation sends no page
-			continue
-		}
 		p.plan.signable = signable
 		if err := p.makePlan(ctx, access); err != nil || p.command.Plan == root {
 			return err == nil, err

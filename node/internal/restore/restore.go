@@ -12,9 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/scratch"
@@ -75,7 +73,7 @@ type keyspaceRestore struct {
 func (x *keyspaceRestore) checkCluster(ctx context.Context) (*directory.Snapshot, error) {
 	s, err := x.cluster.Conn.Directory(ctx)
 	switch {
-	case errors.Is(err, admin.ErrNoDirectory), err == nil && !protocol.Has(s.Protocol(), protocol.Restores):
+	case err == nil && !protocol.Has(s.Protocol(), protocol.Restores):
 		return nil, advice.Refuse("run `tagma upgrade`", "the cluster's protocol version cannot restore single keyspaces")
 	case err != nil:
 		return nil, err
@@ -84,7 +82,7 @@ func (x *keyspaceRestore) checkCluster(ctx context.Context) (*directory.Snapshot
 	}
 	// Operators approve the pages, so these must not depend on who runs the command. Before protocol 4,
 	// that may also be an earlier release.
-	x.plan.signable = protocol.Has(s.Protocol(), protocol.StagedRestores) || x.cluster.Conn.AgentSignsRequests()
+	x.plan.signable = protocol.Has(s.Protocol(), protocol.StagedRestores)
 	x.plan.undated = !protocol.Has(s.Protocol(), protocol.Timestamps)
 	return s, nil
 }
@@ -126,25 +124,7 @@ func (x *keyspaceRestore) restoreIn(ctx context.Context, work string) (err error
 		return nil
 	}
 	x.result.Command = d.proposed().String()
-	if err := x.checkSignable(); err != nil {
-		return err
-	}
 	return d.run(ctx, s)
-}
-
-// checkSignable finds out, before anything changes, whether an SSH agent that must sign each page can do so.
-// Otherwise a restore that deletes its target first would stop with the target empty.
-func (x *keyspaceRestore) checkSignable() error {
-	if x.Propose != "" || x.Cancel { // neither sends a page
-		return nil
-	}
-	longest := sshagent.CardMessageBytes // a request with an approval's ID, a plan and a page is never shorter
-	for _, k := range x.plan.keyspaces {
-		for _, page := range k.pages {
-			longest = max(longest, int(page.size))
-		}
-	}
-	return x.cluster.Conn.CheckSignable(longest)
 }
 
 func causeOf(err error) string {

@@ -101,9 +101,6 @@ func (u *upload) each(ctx context.Context, list []*plannedKeyspace, do func(cont
 	u.mu.Lock()
 	most := max(jobs.Few, len(u.plan.groups(u.directory))) // more would only take a larger share of each group from its applications
 	u.mu.Unlock()
-	if u.cluster.Conn.AgentSignsRequests() { // concurrent pages would share a request, which would be too long
-		most = 1
-	}
 	return jobs.Each(jobs.AtMost(ctx, most), jobs.Upload, len(list), func(ctx context.Context, i int) error { return do(ctx, list[i]) })
 }
 
