@@ -28,11 +28,8 @@ released-manuals: ## the commands in the manual of v0.8 give the same exit codes
 
 ##@ Simulation of one group
 
-# The protocol versions from the newest down to 1. They come from the source, so that `make -n` builds nothing.
-PROTOCOLS = $(shell sed -n 's/^[[:space:]]*Newest = V\([0-9]*\)$$/\1 -1 1/p' internal/cluster/protocol/upgrade.go | xargs seq)
-
-campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each protocol version, from SEED on
-	for version in $(PROTOCOLS); do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
+campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages, from SEED on
+	bin/tagma sim --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES)
 
 crashes: ## 500 simulated runs of power losses on the crashable file system, from SEED on
 	SIM_RUNS=500 SIM_SEED=$(SEED) SIM_CRASH=1 $(GO) test -count=1 -timeout 30m -run 'Campaign$$' -v ./sim

@@ -17,19 +17,18 @@ import (
 
 // attacks are what the hostile client does. Saved runs name them by position.
 var attacks = []struct {
-	name           string
-	needsDirectory bool // protocol 1 has no rights to exceed
-	run            func(*hostileClient, *Chooser)
+	name string
+	run  func(*hostileClient, *Chooser)
 }{
-	{"conflicting requests", false, (*hostileClient).conflict},
-	{"request to some replicas", false, (*hostileClient).askSome},
-	{"replayed request", false, (*hostileClient).replay},
-	{"forged request", false, (*hostileClient).forgeRequest},
-	{"forged vote", false, (*hostileClient).forgeVote},
-	{"forged cluster operation", false, (*hostileClient).forgeOperation},
-	{"forged statement", true, (*hostileClient).forgeStatement},
-	{"forbidden write", true, (*hostileClient).writeForbidden},
-	{"forbidden read", true, (*hostileClient).readForbidden},
+	{"conflicting requests", (*hostileClient).conflict},
+	{"request to some replicas", (*hostileClient).askSome},
+	{"replayed request", (*hostileClient).replay},
+	{"forged request", (*hostileClient).forgeRequest},
+	{"forged vote", (*hostileClient).forgeVote},
+	{"forged cluster operation", (*hostileClient).forgeOperation},
+	{"forged statement", (*hostileClient).forgeStatement},
+	{"forbidden write", (*hostileClient).writeForbidden},
+	{"forbidden read", (*hostileClient).readForbidden},
 }
 
 // forger signs in the name of a key that it does not hold.
@@ -130,7 +129,7 @@ func (h *hostileClient) forgeOperation(c *Chooser) {
 	h.send(s, h.sign(s, h.next(c, pbft.ClusterKeyspace), op), allNodes)
 }
 
-// The kinds of forged cluster operation. Under protocol 1 a change of members stands for the later ones.
+// The kinds of forged cluster operation.
 const (
 	forgedUpgrade = iota
 	forgedChange
@@ -153,7 +152,7 @@ func (h *hostileClient) unauthorized(kind, id int, signer auth.Signer) []byte {
 			consents = append(consents, g.Consent(u, member))
 		}
 		return protocol.Enable(g.Order(u, signer), consents)
-	case kind == forgedChange || w.governance == nil:
+	case kind == forgedChange:
 		return placement.Sign(cfg.Cluster, w.eras[len(w.eras)-1].conf.Replace(id, identity(id, key.Public()).Node), signer, nil)
 	case kind == forgedRenewal:
 		return control.EncodeOp(0, &control.Renew{Renewal: directory.NewRenewal(cfg.Cluster, forger{signer, cfg.Members[id]}, key)})

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -12,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
@@ -60,7 +58,7 @@ func (s *statistics) add(r Result, took time.Duration) {
 	}
 }
 
-// campaign makes runs on some workers. Unless o names a protocol version, they cover all.
+// campaign makes runs on some workers.
 func campaign(seed uint64, runs, workers int, o Options) *statistics {
 	s := &statistics{marks: map[string]int{}}
 	var mu sync.Mutex
@@ -76,8 +74,7 @@ func campaign(seed uint64, runs, workers int, o Options) *statistics {
 				if mine >= seed+uint64(runs) {
 					return
 				}
-				began, o := time.Now(), o
-				o.Protocol = cmp.Or(o.Protocol, protocolOf(mine))
+				began := time.Now()
 				r := Run(mine, o)
 				mu.Lock()
 				s.add(r, time.Since(began))
@@ -157,14 +154,6 @@ func TestHunt(t *testing.T) {
 
 // options are those that the environment names.
 func options() Options {
-	return Options{Protocol: env("SIM_PROTOCOL", 0), Hostile: os.Getenv("SIM_HOSTILE") != "", Byzantine: os.Getenv("SIM_BYZANTINE"), N: env("SIM_N", 0), Calm: os.Getenv("SIM_CALM") != "",
+	return Options{Hostile: os.Getenv("SIM_HOSTILE") != "", Byzantine: os.Getenv("SIM_BYZANTINE"), N: env("SIM_N", 0), Calm: os.Getenv("SIM_CALM") != "",
 		Crash: os.Getenv("SIM_CRASH") != "", Primary: os.Getenv("SIM_PRIMARY") != ""}
-}
-
-// protocolOf gives odd seeds the newest version, and the others each older one in turn.
-func protocolOf(seed uint64) int {
-	if seed%2 == 1 {
-		return protocol.Newest
-	}
-	return protocol.Oldest + int(seed/2%(protocol.Newest-protocol.Oldest))
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
@@ -85,13 +84,10 @@ func (c *client) start() {
 	binary.BigEndian.PutUint64(id[8:], uint64(c.life)<<32|uint64(c.c.Choose(1<<30)))
 	c.session = id
 	c.core = session.NewClient(c.w.eras[len(c.w.eras)-1].cfg, session.ClientDefaults(), c.signer, keyspace, id)
-	if !protocol.Has(c.w.plan.protocol, protocol.FlowControl) {
-		c.core.DisableBackoff()
-	}
-	if protocol.Has(c.w.plan.protocol, protocol.BoundedExtensions) && c.id%4 == 1 { // the same release brought both
+	if c.id%4 == 1 {
 		c.core.RepeatOnLoss() // it is told of no loss, so the slow back-off has to do
 	}
-	if protocol.Has(c.w.plan.protocol, protocol.TentativeReplies) && c.id%4 != 2 { // the others are of an earlier release
+	if c.id%4 != 2 { // the others ask for final replies only
 		c.core.AcceptTentative()
 	}
 	c.settle(c.core.Clock)

@@ -22,19 +22,18 @@ const clockBound = 15 * second
 // drawClocks gives wrong clocks to one unrestricted run in eight, and to half of those with selective
 // liars. The healing does not set them right.
 func (p *plan) drawClocks(c *Chooser, o Options) {
-	if !o.restrictsFaults() && p.hasLaterFaults() && (c.Chance(1, 8) || o.Byzantine == kindSelective && c.Chance(1, 2)) {
+	if !o.restrictsFaults() && (c.Chance(1, 8) || o.Byzantine == kindSelective && c.Chance(1, 2)) {
 		p.kinds = append(p.kinds, faultClocks, faultClocks)
 	}
 }
 
-// hasWrongClocks is false under protocol 1, whose nodes cannot compare their clocks.
 func (p *plan) hasWrongClocks() bool {
-	return p.hasDirectory() && slices.Contains(p.kinds, faultClocks)
+	return slices.Contains(p.kinds, faultClocks)
 }
 
 // disturbsClocks reports whether the members' times can differ.
 func (p *plan) disturbsClocks() bool {
-	return p.hasWrongClocks() || p.hasDirectory() && slices.Contains(p.kinds, faultSuspend)
+	return p.hasWrongClocks() || slices.Contains(p.kinds, faultSuspend)
 }
 
 // startClocks lets the nodes of half of those runs begin with clocks that are far apart.
@@ -72,7 +71,7 @@ func (n *node) drift(step int64, until micros) {
 
 // setClockBy gives a newcomer's host a member's time if it arrives after the healing, when no new fault may begin.
 func (n *node) setClockBy(member *node) {
-	if m, ok := member.process.(*fullNode); ok && m.timed && n.w.phase > chaos {
+	if m := member.process; m != nil && m.timed && n.w.phase > chaos {
 		n.offset, n.corrections = m.lead, nil
 	}
 }
@@ -108,7 +107,7 @@ func (m *fullNode) checkClock() {
 		return
 	}
 	for _, peer := range w.nodes {
-		if other, ok := peer.process.(*fullNode); ok && other.timed && peer.absent == "" && max(m.lead-other.lead, other.lead-m.lead) > 2*w.plan.params.TimeBound {
+		if other := peer.process; other != nil && other.timed && peer.absent == "" && max(m.lead-other.lead, other.lead-m.lead) > 2*w.plan.params.TimeBound {
 			w.violate(n, "I9", fmt.Sprintf("the clocks still disagree: it is %d ms ahead of replica %d", m.lead-other.lead, peer.id))
 		}
 	}

@@ -4,14 +4,13 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // The clocks stay up to a minute apart after the healing. All requests complete [I9], and the group falls silent [I10].
 func TestWrongClocks(t *testing.T) {
 	testenv.Slow(t)
-	o := Options{Protocol: protocol.Newest, Tier: "model", Messages: 3000, Faults: []string{wrongClocks, wrongClocks, "kill", "all crash", "broken link", "pause"}}
+	o := Options{Tier: "model", Messages: 3000, Faults: []string{wrongClocks, wrongClocks, "kill", "all crash", "broken link", "pause"}}
 	s := campaign(uint64(env("SIM_SEED", 1)), env("SIM_RUNS", 6), env("SIM_WORKERS", min(2, runtime.NumCPU())), o)
 	for _, r := range s.first {
 		t.Errorf("seed %d: %s", r.Seed, r.Violation)
@@ -25,11 +24,11 @@ func TestWrongClocks(t *testing.T) {
 // its first batches before it has corrected its clock, and its later ones after.
 func TestViewMayEndUntilClocksAreCorrected(t *testing.T) {
 	testenv.FullTier(t)
-	must(t, Run(701_471, Options{Protocol: 5, pinned: true}))
+	must(t, Run(701_471, Options{pinned: true}))
 }
 
 func TestPausedHosts(t *testing.T) {
-	o := Options{Protocol: protocol.Newest, Tier: "model", Horizon: 3000, Faults: []string{pausedHosts, "kill", "broken link"}}
+	o := Options{Tier: "model", Horizon: 3000, Faults: []string{pausedHosts, "kill", "broken link"}}
 	s := campaign(1, 3, 1, o)
 	if s.report(t); s.marks["fault: "+pausedHosts] == 0 {
 		t.Error("no host was paused")

@@ -29,7 +29,7 @@ type corruption struct {
 
 // openLog opens a node's log and returns its records up to a position.
 func (w *World) openLog(fs *storage.CrashFS, create bool, last uint64) (log *storage.Log, records [][]byte, err error) {
-	o := storage.LogOptions{FS: fs, Dir: "log", SegmentBytes: w.plan.segment, Repairable: w.plan.repairable}
+	o := storage.LogOptions{FS: fs, Dir: "log", SegmentBytes: w.plan.segment, Repairable: true}
 	log, err = storage.OpenLog(o, create, func(position uint64, record []byte) error {
 		if position <= last {
 			records = append(records, bytes.Clone(record))

@@ -18,7 +18,7 @@ func TestCorruptLogs(t *testing.T) {
 	for i, liar := range liars {
 		s := campaign(uint64(first+i*each), each, env("SIM_WORKERS", min(2, runtime.NumCPU())), corruptLogsBeside(liar))
 		for _, r := range s.first {
-			t.Errorf("seed %d with %s at protocol %d: %s", r.Seed, liar, r.Protocol, r.Violation)
+			t.Errorf("seed %d with %s: %s", r.Seed, liar, r.Violation)
 		}
 		t.Logf("%s: %d runs with %d operations and %d violations", liar, s.runs, s.operations, s.failed)
 		for mark, runs := range s.marks {
@@ -48,7 +48,6 @@ func corruptLogsBeside(liar string) Options {
 // In this run, the liar signs a request for an altered copy of its key, which is no client's.
 func TestAlteredKeyOfALiarIsNotAllowed(t *testing.T) {
 	o := corruptLogsBeside(kindUnscripted)
-	o.Protocol = 1
 	for _, r := range campaign(70152, 1, 1, o).first {
 		t.Error(r.Violation)
 	}

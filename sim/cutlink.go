@@ -3,7 +3,7 @@ package sim
 // cutLinks has one in four unrestricted runs cut single links, one after the other, in one direction
 // or in both. Unlike a partition, such a cut leaves both ends a quorum, but not the same one.
 func (w *World) cutLinks() {
-	if !w.plan.hasLaterFaults() || w.plan.n < 3 || w.plan.calm || w.o.restrictsFaults() {
+	if w.plan.n < 3 || w.plan.calm || w.o.restrictsFaults() {
 		return
 	}
 	if c := w.source.of("single links"); c.Chance(1, 4) {

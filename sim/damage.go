@@ -28,7 +28,7 @@ type storedItem struct {
 // damageLast ends the faults of a run that asks for damaged stores, and of some unrestricted ones.
 func (w *World) damageLast() {
 	o := &w.o
-	unrestricted := w.plan.hasLaterFaults() && w.plan.zone.how == "" && !w.plan.calm && !o.Crash && len(o.Faults)+len(o.Periods) == 0 && o.Outage == nil && o.load == nil
+	unrestricted := w.plan.zone.how == "" && !w.plan.calm && !o.Crash && len(o.Faults)+len(o.Periods) == 0 && o.Outage == nil && o.load == nil
 	asked := slices.Contains(w.plan.kinds, faultDamage)
 	if !asked && !unrestricted {
 		return

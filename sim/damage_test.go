@@ -22,7 +22,7 @@ func TestDamagedStores(t *testing.T) {
 		}
 		s := campaign(uint64(first+i*each), each, env("SIM_WORKERS", min(2, runtime.NumCPU())), o)
 		for _, r := range s.first {
-			t.Errorf("seed %d with %s at protocol %d: %s", r.Seed, liar, r.Protocol, r.Violation)
+			t.Errorf("seed %d with %s: %s", r.Seed, liar, r.Violation)
 		}
 		for mark, runs := range s.marks {
 			reached[mark] += runs
@@ -40,5 +40,5 @@ func TestDamagedStores(t *testing.T) {
 // log again, and must save the result, because its peers repair themselves from its store [I9].
 func TestReplayedStoreServesItsRowsAgain(t *testing.T) {
 	testenv.FullTier(t)
-	must(t, Run(700_916, Options{Protocol: 5, pinned: true}))
+	must(t, Run(700_916, Options{pinned: true}))
 }

@@ -96,7 +96,7 @@ func (w *World) decay(c *Chooser, span micros) {
 		if err := damage(c, n.fs, now.fs, kind); err != nil {
 			panic("sim: disk: " + err.Error())
 		}
-		if w.plan.repairable && c.Chance(3, 4) {
+		if c.Chance(3, 4) {
 			ruin(c, n.fs)
 		}
 		w.mark("disk damaged")

@@ -9,8 +9,8 @@
 // an upgrade from the machine's previous release.
 //
 // Call [Run] to simulate the key-value store from a seed, as the
-// command tagma sim does; [Options] restricts the cluster size and the faults, and
-// selects the protocol version, which is the newest by default.
+// command tagma sim does; [Options] restricts the cluster size and the faults.
+// The cluster runs the newest protocol version.
 //
 // # Reproducing a failure
 //
@@ -23,7 +23,7 @@
 // # What is simulated
 //
 // The network, disks and clocks are simulated. The protocol core, host, WAL, state
-// machine and client protocol are production code. From protocol 2 on, so is the
+// machine and client protocol are production code. So is the
 // node's control plane, with its directory and planner. The "codec" tier also uses real
 // signatures and storage and decodes every message; the faster "model" tier does
 // not. TLS, the gateway and goroutine scheduling are outside the simulation.

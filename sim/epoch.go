@@ -46,11 +46,6 @@ func (w *World) of(f *wire.Frame) *message.Config {
 	return w.cfg
 }
 
-// entered is enter for a bare host.
-func (n *node) entered(cfg *message.Config, conf *placement.Configuration) {
-	n.enter(cfg, conf, sender{n})
-}
-
 // enter hears from a host that it is in an epoch: one and the same for all [I11].
 // honest is where a correct replica sends in it.
 func (n *node) enter(cfg *message.Config, conf *placement.Configuration, honest host.Outbox) {
@@ -104,12 +99,7 @@ func (w *World) renew(c *Chooser, n *node) {
 	last := w.eras[len(w.eras)-1]
 	next := last.cfg.Epoch + 1
 	r := &renewal{n: n, epoch: next, signer: signerOf(w.result.Seed, "replica "+strconv.Itoa(n.id)+" of epoch "+strconv.Itoa(int(next)), w.plan.real)}
-	var op []byte
-	if w.governance != nil {
-		op = w.governance.replace(n.id, r.signer.Public())
-	} else {
-		op = placement.Sign(w.cfg.Cluster, last.conf.Replace(n.id, placement.Node{Key: r.signer.Public()}), w.operator, nil)
-	}
+	op := w.governance.replace(n.id, r.signer.Public())
 	q := message.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(epochMillis+w.now/millisecond))
 	r.frame = message.NewRequest(w.cfg, w.operator, q, [][]byte{op}).Frame()
@@ -137,7 +127,7 @@ func (w *World) arriveAnew(r *renewal) {
 		if !other.up || other.host == nil || other == n || !other.correct() || w.plan.zone.victims.Has(other.id) || other.epoch < r.epoch {
 			continue
 		}
-		n.chain, n.saved = other.host.Closings(), other.saved
+		n.saved = other.saved
 		if n.host != nil || n.up {
 			n.die()
 		}

@@ -3,7 +3,6 @@ package sim
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
@@ -34,10 +33,6 @@ func TestFleetKeepsItsSessionsAndSharesSlots(t *testing.T) {
 	}
 	if failed := w.failedCalls(); failed > 0 || calls < 800 || calls < 4*slots {
 		t.Errorf("%d renewals took %d slots, and %d failed", calls, slots, failed)
-	}
-	w = runFleet(t, fleet{pause: 2 * second}, 400, 2500, Options{Calm: true, Byzantine: "none", Protocol: protocol.V5})
-	if w.failedCalls() == 0 {
-		t.Error("no session has ended under protocol 5, so the fleet is too small to show anything")
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
@@ -29,7 +30,7 @@ type fullNode struct {
 }
 
 // openFullNode starts n on its log. own are the records of its host.
-func openFullNode(n *node, rec host.Recovery) (p process, own [][]byte, err error) {
+func openFullNode(n *node, rec host.Recovery) (p *fullNode, own [][]byte, err error) {
 	w, signer := n.w, n.w.signers[n.id]
 	dir := directory.NewCopy(w.governance.founding, w.governance.first, w.verifier)
 	if n.saved != nil {
@@ -42,7 +43,7 @@ func openFullNode(n *node, rec host.Recovery) (p process, own [][]byte, err erro
 		return nil, nil, err
 	}
 	core, err := multihost.Open(
-		multihost.Options{Driver: driver{n}, Log: n.disk, Signer: signer, Verifier: w.verifier, Protocol: w.plan.protocol,
+		multihost.Options{Driver: driver{n}, Log: n.disk, Signer: signer, Verifier: w.verifier, Protocol: protocol.Newest,
 			Founding: w.governance.founding, Directory: dir, Plan: w.governance.plan,
 			Corrections: n.corrections, SaveCorrections: n.correctionSaver()},
 		multihost.Recovery{Recovery: rec, Member: slices.Contains(w.cfg.Members, signer.Public()), Stored: []uint64{0}})
@@ -84,6 +85,8 @@ func (m *fullNode) End() {
 	}
 }
 
+// carry returns the records that replace the log once the rows are durable up
+// to a slot, or nil if the log must stay.
 func (m *fullNode) carry(flushed uint64) [][]byte {
 	n := m.n
 	if n.host == nil {
@@ -99,6 +102,7 @@ func (m *fullNode) carry(flushed uint64) [][]byte {
 	return records
 }
 
+// schedule arranges the next round that the node needs without any input.
 func (m *fullNode) schedule() {
 	m.alarm = 0
 	switch after, needed := m.Wake(); {
@@ -118,6 +122,16 @@ func (m *fullNode) schedule() {
 func (m *fullNode) sleepsUntilLateSweep(after message.Ticks) bool {
 	r, sleep := m.Replica(0), int64(after)*int64(tick/millisecond)
 	return r != nil && m.n.awaitsLateSweep(r.Now()+sleep+sleep/99)
+}
+
+// awaitsLateSweep reports whether an alarm, in wall time, is no earlier than a sweep of sessions
+// that lies beyond the end of the run. Queueing it would look like a group that is not silent.
+func (n *node) awaitsLateSweep(alarm int64) bool {
+	if n.host == nil {
+		return false
+	}
+	sweep := n.host.Plane().SweepDue()
+	return alarm >= sweep && sweep > n.wall()+n.w.plan.sessions.Expiry/4
 }
 
 // alarmCheck is the longest time for which an alarm is queued. Events cannot be cancelled,

@@ -13,7 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
-// governance is the genesis of a run from protocol 2 on, and every change to its
+// governance is the genesis of a run, and every change to its
 // directory that was authorized since.
 type governance struct {
 	w        *World
@@ -28,7 +28,7 @@ type governance struct {
 // newGovernance founds a cluster of one group with w's members and clients.
 func newGovernance(w *World) *governance {
 	f := &directory.Founding{Operators: []directory.Operator{{Key: w.operator.Public()}}, Threshold: 1, Renewal: true,
-		Policy: directory.FirstPolicy(w.plan.protocol),
+		Policy: directory.FirstPolicy(protocol.Newest),
 		Groups: []directory.FoundingGroup{{Ranges: directory.Ranges{{Hi: directory.Space}}}}}
 	f.Policy.Settings.ViewTimeout = int64(w.plan.params.ViewTimeout) * tick / millisecond
 	for id, key := range w.cfg.Members {
@@ -61,9 +61,6 @@ func (g *governance) plan(s *directory.Snapshot, now int64) (p directory.Plan, s
 
 // lastPlan bounds Head.Plans after so many commands, each of which may skip a number.
 func (g *governance) lastPlan(commands int) uint64 {
-	if !protocol.Has(g.founding.Policy.Protocol, protocol.FreshVotes) {
-		return g.plans
-	}
 	return g.plans + uint64(commands)
 }
 

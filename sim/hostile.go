@@ -54,7 +54,7 @@ type execution struct {
 // newHostileClient returns nil for a run that has none.
 func newHostileClient(w *World) *hostileClient {
 	o, c := &w.o, w.source.of("hostile")
-	undisturbed := !w.plan.hasDirectory() || o.Calm || o.Crash || len(o.Faults) > 0 || o.service != nil
+	undisturbed := o.Calm || o.Crash || len(o.Faults) > 0 || o.service != nil
 	if !o.Hostile && (undisturbed || !c.Chance(3, 4)) {
 		return nil
 	}
@@ -86,7 +86,7 @@ func (h *hostileClient) attackLater() {
 		}
 		h.count++
 		c := w.source.of("attack", h.count)
-		if i := c.Choose(len(attacks)+1) - 1; i >= 0 && (w.plan.hasDirectory() || !attacks[i].needsDirectory) {
+		if i := c.Choose(len(attacks)+1) - 1; i >= 0 {
 			w.mark("attack: " + attacks[i].name)
 			w.logf("attack: %s", attacks[i].name)
 			attacks[i].run(h, c)

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -32,7 +33,7 @@ type node struct {
 	rows    storage.Store
 	disk    *disk
 	saved   *directory.Update // its directory file, which may be old; nil: none
-	process process           // nil while it is down
+	process *fullNode         // nil while it is down
 	host    *host.Host        // of the process; nil until a newcomer has its seat
 	machine machine.Machine
 	seen    *memory
@@ -52,9 +53,8 @@ type node struct {
 	suspension  suspension            // of its host
 
 	epoch    uint64
-	front    host.Outbox        // where it sends, if it is Byzantine
-	chain    []*message.Closing // of a newcomer: what led to its first epoch
-	replaced bool               // a newcomer is about to take its place
+	front    host.Outbox // where it sends, if it is Byzantine
+	replaced bool        // a newcomer is about to take its place
 
 	absent    absence
 	up        bool
@@ -139,18 +139,14 @@ func (n *node) start(create bool) {
 			return
 		}
 	}
-	n.open(host.Recovery{Clean: create || log.Closed(), Boot: log.Boot(), Next: log.Next(), Records: multihost.History{Records: records}.Replay}, records)
+	n.open(host.Recovery{Clean: create || log.Closed(), Boot: log.Boot(), Next: log.Next(), Records: multihost.History{Records: records}.Replay})
 }
 
 // open starts the production code on the records of the log.
-func (n *node) open(rec host.Recovery, records [][]byte) {
+func (n *node) open(rec host.Recovery) {
+	var records [][]byte
 	var err error
-	if n.w.plan.hasDirectory() {
-		n.process, records, err = openFullNode(n, rec)
-	} else {
-		n.process, records, err = openBareHost(n, rec, records)
-	}
-	if err != nil {
+	if n.process, records, err = openFullNode(n, rec); err != nil {
 		n.refused("host", err)
 		return
 	}
@@ -420,7 +416,7 @@ func (n *node) Execute(rows machine.Rows, call machine.Call) []byte {
 	n.nth++
 	switch {
 	case !n.correct():
-	case n.w.hostile != nil && call.Protocol != n.w.plan.protocol:
+	case n.w.hostile != nil && call.Protocol != protocol.Newest:
 		n.w.violate(n, "access", "the group runs a protocol version that the operator did not enable")
 	case n.w.hostile.owns(call):
 		n.w.hostile.checkExecution(n, call, n.nth, result)

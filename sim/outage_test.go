@@ -23,9 +23,9 @@ var workloads = []struct{ faults, shows []string }{
 
 // outages are the scripts of one round: a workload, one replica, every stride-th of
 // its points, and there each kind of loss. Every third takes the power from all.
-func outages(t *testing.T, version, round, stride int) (out []Script) {
+func outages(t *testing.T, round, stride int) (out []Script) {
 	load := workloads[round%len(workloads)]
-	s := Script{Format: ScriptFormat, Shows: "outage", Options: Options{Protocol: version, N: 4, Tier: "disk", Byzantine: "none",
+	s := Script{Format: ScriptFormat, Shows: "outage", Options: Options{N: 4, Tier: "disk", Byzantine: "none",
 		Messages: 500, Clients: 2, Calm: load.faults == nil, Faults: load.faults, Outage: &Outage{Replica: round % 4}}}
 	var r Result
 	for try := range 1000 {
@@ -51,12 +51,7 @@ func outages(t *testing.T, version, round, stride int) (out []Script) {
 // TestOutages takes the power from a replica, or from all, before the things that
 // it writes and sends: nothing acknowledged is lost, and no rule is broken [I5]
 // [I6] [D1] [D2] [D3] [D4]. SIM_POINTS makes so many points of all there are.
-func TestOutages(t *testing.T) { testOutages(t, 0) }
-
-// TestOutagesAtProtocol1 is TestOutages for a host without a control plane.
-func TestOutagesAtProtocol1(t *testing.T) { testOutages(t, 1) }
-
-func testOutages(t *testing.T, version int) {
+func TestOutages(t *testing.T) {
 	testenv.FullTier(t)
 	points, round, stride := env("SIM_POINTS", 0), env("SIM_ROUND", 1), 1
 	rounds := len(workloads)
@@ -71,7 +66,7 @@ func testOutages(t *testing.T, version int) {
 	made, struck, failed := 0, 0, 0
 	first := round
 	for ; made < points || round < first+rounds; round++ {
-		list := outages(t, version, round, stride)
+		list := outages(t, round, stride)
 		var mu sync.Mutex
 		var wg sync.WaitGroup
 		next := 0

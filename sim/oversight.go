@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/wire"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/holdings"
@@ -42,12 +41,6 @@ const (
 	excuseRenewal tenure.Excuse = "key rotation"
 	// excuseSlowJobs: background jobs that take longer than timelyLag stall the group at each checkpoint.
 	excuseSlowJobs tenure.Excuse = "slow background jobs"
-	// excuseHostileClient: versions without flow control do not protect a primary from clients.
-	excuseHostileClient tenure.Excuse = "hostile client without flow control"
-
-	// excuseSaturation: in those versions, the queue of correct clients alone can make a primary look slow.
-	// That excuses the latency monitor, but no timeout.
-	excuseSaturation tenure.Excuse = "long queue without flow control"
 
 	// excuseUntilTick: a replica refers to requests that have left its pool until its next tick,
 	// so an excess of memory counts only if it outlasts that.
@@ -128,19 +121,8 @@ func (o *oversight) untimely() tenure.Excuse {
 		return excuseRenewal
 	case micros(w.plan.lag) > timelyLag:
 		return excuseSlowJobs
-	case w.hostile != nil && !protocol.Has(w.plan.protocol, protocol.FlowControl):
-		return excuseHostileClient
 	}
 	return ""
-}
-
-// saturated reports whether excuseSaturation covers a view that was left for this reason.
-func (o *oversight) saturated(why message.Reason) bool {
-	p := &o.w.plan
-	if why != message.ReasonSlow || protocol.Has(p.protocol, protocol.FlowControl) {
-		return false
-	}
-	return p.clients*p.depth > 2*int(p.params.Window)*p.params.BatchCount
 }
 
 // disturb excuses the view changes of a planned outage, which can also strike a calm or healed run.
@@ -189,8 +171,6 @@ func (o *oversight) event(n *node, e pbft.Event) {
 	case excuse != "":
 		o.excuse(excuse)
 	case violation == "":
-	case o.saturated(e.Reason):
-		o.excuse(excuseSaturation)
 	default:
 		o.w.violate(n, "I9", violation)
 	}

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/tenure"
 )
 
@@ -25,30 +23,12 @@ func TestEachDisturbanceHasItsOwnExcuse(t *testing.T) {
 		{excuseScarcity, func(w *World) { w.scarcity = &scarcity{} }},
 		{excuseRenewal, func(w *World) { w.renewal = &renewal{} }},
 		{excuseSlowJobs, func(w *World) { w.plan.lag++ }},
-		{excuseHostileClient, func(w *World) { w.hostile, w.plan.protocol = &hostileClient{}, protocol.Oldest }},
 	} {
-		w := &World{phase: healed, now: second, plan: plan{protocol: protocol.Newest, lag: int(timelyLag)}}
+		w := &World{phase: healed, now: second, plan: plan{lag: int(timelyLag)}}
 		w.oversight = newOversight(w)
 		c.disturb(w)
 		if got := w.oversight.untimely(); got != c.want {
 			t.Errorf("the excuse is %q, want %q", got, c.want)
-		}
-	}
-}
-
-func TestLongQueueExcusesOnlyTheLatencyMonitorOfOldVersions(t *testing.T) {
-	for _, c := range []struct {
-		version, depth int
-		why            message.Reason
-		excused        bool
-	}{
-		{protocol.Oldest, 9, message.ReasonSlow, true}, {protocol.Oldest, 8, message.ReasonSlow, false},
-		{protocol.Oldest, 9, message.ReasonTimeout, false}, {protocol.Newest, 9, message.ReasonSlow, false},
-	} {
-		w := &World{plan: plan{protocol: c.version, clients: 1, depth: c.depth, params: message.Params{Window: 2, BatchCount: 2}}}
-		w.oversight = newOversight(w)
-		if w.oversight.saturated(c.why) != c.excused {
-			t.Errorf("%+v is judged the other way", c)
 		}
 	}
 }

@@ -3,18 +3,14 @@ package sim
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // Options narrow what a run draws; the zero value leaves everything to the seed.
 type Options struct {
-	// Protocol is the version with which the cluster is founded. 0 means the newest or, with
-	// Choices, the one that they were recorded under; Choices that do not say are of version 1.
-	Protocol int `json:"protocol,omitempty"`
-	// Hostile adds a hostile client. From protocol 2 on, three in four runs have one
-	// anyway, unless Calm, Crash or Faults restrict them.
+	// Hostile adds a hostile client. Three in four runs have one anyway,
+	// unless Calm, Crash or Faults restrict them.
 	Hostile bool `json:"hostile,omitempty"`
 
 	N          int               `json:"nodes,omitempty"`      // replicas, 0: drawn from 4 … 7, or 9
@@ -40,9 +36,7 @@ type Options struct {
 
 // plan is all that a run decides before it begins.
 type plan struct {
-	protocol int
 	n        int
-	offset   int // of the group: its first primary
 	params   message.Params
 	sessions host.SessionLimits
 	real     bool // Ed25519 and frames read from their bytes, not ideal signatures
@@ -51,8 +45,6 @@ type plan struct {
 	room     int // bytes appended to a log until it is cut
 	journal  int // bytes of write buffers above which values spill; it also sizes tree segments
 	archive  message.Seq
-
-	repairable bool // the log has parity; runs of versions that were released without it have none by default, so that their traces stay
 
 	clients int
 	keys    int
@@ -80,6 +72,9 @@ type plan struct {
 	horizon            micros
 	calm               bool // links, disks and processes never fail
 }
+
+// firstPrimary leads view 0, as in every genesis.
+const firstPrimary = 0
 
 // endless is no horizon at all, for a run that needs its messages: an hour.
 const endless = 3600 * second
@@ -114,24 +109,18 @@ var faultNames = [faultKinds]string{"kill", "power loss", "clean stop", "all cra
 
 func draw(s *source, o Options) plan {
 	c := s.of("topology")
-	p := plan{protocol: s.protocol(o.Protocol), n: o.N, params: message.Defaults(), sessions: host.DefaultSessions()}
+	p := plan{n: o.N, params: message.Defaults(), sessions: host.DefaultSessions()}
 	if p.n == 0 {
 		p.n = []int{4, 4, 4, 4, 4, 5, 6, 7}[c.Choose(8)]
 	}
 	p.drawZones(s.of("zones"), o)
-	if p.offset = c.Choose(p.n); p.hasDirectory() {
-		p.offset = 0 // as in every genesis
-	}
+	c.Choose(p.n) // unused, but seeds and saved runs count on the draw
 	p.drawParams(s.of("params"))
 	p.real = c.Chance(1, 8)
 	if p.pebble = p.real; o.Tier != "" {
 		p.real, p.pebble = o.Tier == "codec", o.Tier != "model"
 	}
-	p.segment = int64(16<<10) << c.Choose(4)
-	p.repairable = protocol.Has(p.protocol, protocol.TentativeReplies) || slices.Contains(o.Faults, corruptLogs)
-	if p.repairable {
-		p.segment *= 5 // for as many syncs
-	}
+	p.segment = int64(80<<10) << c.Choose(4)
 	p.room = 1 << s.of("room").Between(15, 21)
 	p.archive = message.Seq(c.Scale(1, int(16*p.params.Log)))
 	p.journal, p.lag = c.Scale(200, 100_000), c.Scale(10, 300_000)
@@ -168,26 +157,6 @@ func draw(s *source, o Options) plan {
 	}
 	return p
 }
-
-// protocol returns the version of a run. The default is recorded like a choice, so that a
-// replay keeps its version when a newer one becomes the default.
-func (s *source) protocol(asked int) int {
-	if asked != 0 {
-		return asked
-	}
-	c := s.of("protocol")
-	if s.replay == nil {
-		c.generator, c.replay = nil, []uint32{protocol.Newest - protocol.Oldest}
-	}
-	return protocol.Oldest + c.Choose(protocol.Newest-protocol.Oldest+1)
-}
-
-// hasDirectory reports whether nodes run the control plane.
-func (p *plan) hasDirectory() bool { return protocol.Has(p.protocol, protocol.Directory) }
-
-// hasLaterFaults reports whether a run may draw the faults that were added with protocol 5 or since.
-// Earlier versions are left alone, so that their seeds keep their runs.
-func (p *plan) hasLaterFaults() bool { return protocol.Has(p.protocol, protocol.ChargedWork) }
 
 func (p *plan) drawTimes(c *Chooser) {
 	p.think, p.patient = c.Between(1, 6)*c.Scale(1000, 80_000), c.Choose(9)
@@ -278,7 +247,7 @@ func (p *plan) drawByzantine(c *Chooser, o Options) {
 	for i := range count {
 		id := c.Choose(p.n)
 		if i == 0 && (first || o.Primary) {
-			id = p.offset
+			id = firstPrimary
 		}
 		for p.kindOf[id] != "" {
 			id = (id + 1) % p.n

@@ -1,11 +1,8 @@
 package sim
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
-
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // Bounds of the end of a run, in virtual time.
@@ -16,12 +13,7 @@ const (
 )
 
 // Run makes one run. It shares nothing with other runs.
-func Run(seed uint64, o Options) Result {
-	if o.Protocol < 0 || o.Protocol > protocol.Newest {
-		return Result{Seed: seed, Violation: fmt.Sprintf("options: Protocol is %d, and this build simulates versions 1 to %d", o.Protocol, protocol.Newest)}
-	}
-	return newWorld(seed, o).run()
-}
+func Run(seed uint64, o Options) Result { return newWorld(seed, o).run() }
 
 func (w *World) run() Result {
 	w.begin()

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/wire"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -22,11 +21,10 @@ type scarcity struct {
 	longest             int // bytes by which a value may be padded
 }
 
-// newScarcity returns nil for the runs in which nothing is scarce: three in four, and
-// all before protocol 3.
+// newScarcity returns nil for the runs in which nothing is scarce: three in four.
 func newScarcity(w *World) *scarcity {
 	s := &scarcity{w: w, c: w.source.of("scarcity")}
-	if w.o.load == nil && (!protocol.Has(w.plan.protocol, protocol.FlowControl) || w.o.service != nil || len(w.o.Periods) > 0 || w.plan.calm && !w.o.Calm || !s.c.Chance(1, 4)) {
+	if w.o.load == nil && (w.o.service != nil || len(w.o.Periods) > 0 || w.plan.calm && !w.o.Calm || !s.c.Chance(1, 4)) {
 		return nil
 	}
 	s.cpuNanos, s.diskNanos, s.longest = s.c.Scale(1, 10), s.c.Scale(1, 10), s.c.Scale(3_000, 100_000)

@@ -14,6 +14,9 @@ type Script struct {
 	Format int    `json:"format"`
 	Seed   uint64 `json:"seed"`
 	Shows  string `json:"shows"` // the violation, or what else it is kept for
+	// Protocol is the version under which the run was recorded, or 0 if the file does not say.
+	// Under another version the same choices make another run.
+	Protocol int `json:"protocol,omitempty"`
 	Options
 }
 
@@ -30,7 +33,7 @@ func (s *Script) Run() Result { return Run(s.Seed, s.Options) }
 // Input", 2002 (delta debugging).
 func Shrink(s Script, shows func(*Result) bool, more func() bool) Script {
 	k := &shrinker{best: s, shows: shows, more: more}
-	k.best.Log, k.best.Protocol = nil, (&source{replay: s.Choices}).protocol(s.Protocol)
+	k.best.Log = nil
 	if !k.try(func(*Script) {}) {
 		return s
 	}

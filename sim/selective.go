@@ -19,7 +19,7 @@ const (
 // drawSelective gives one in six unrestricted runs selective liars, and a quarter of those timely links.
 func (p *plan) drawSelective(c *Chooser, o Options) Options {
 	restricted := o.Byzantine != "" || o.restrictsFaults() || o.pinned
-	if !restricted && p.hasLaterFaults() && p.n >= 4 && c.Chance(1, 6) {
+	if !restricted && p.n >= 4 && c.Chance(1, 6) {
 		o.Byzantine, o.Calm = kindSelective, c.Chance(1, 4)
 	}
 	if o.Byzantine == kindSelective && o.Calm {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/embedding"
 	"github.com/tagma-db/tagma/internal/base/isolate"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/sim/internal/contract"
 )
@@ -91,7 +90,7 @@ type Exchange struct {
 //   - A machine that is a [machine.Stateless] only because it embeds one. Its own effects outside the
 //     rows would happen twice, which no comparison of replicas can show.
 //
-// The runs cover every protocol version, and take a [machine.Versioned] through its versions.
+// The runs use the newest protocol version, and take a [machine.Versioned] through its versions.
 // Call.Time sometimes skips ahead, so timers of up to a year fire.
 //
 // To find uses of the wall clock, CheckWith repeats calls in another year, in a [testing/synctest] bubble.
@@ -117,15 +116,13 @@ func CheckWith(t Test, o CheckOptions) {
 	}
 	for run := range cmp.Or(o.Runs, checkRuns) {
 		seed := cmp.Or(o.Seed, 1) + uint64(run)
-		protocols, first, last := versionsOf(seed, subject)
-		for _, version := range protocols {
-			if failure := checkRun(seed, version, newService(subject, o.Operation, first, last)); failure != "" {
-				if limit := clock.Limit(); limit != "" {
-					failure += "\nThe cause may also be the wall clock. " + limit
-				}
-				t.Errorf("sim.Check %s\nThis run, under protocol %[3]d, has the seed %[2]d. To repeat it alone, set Seed: %[2]d, Runs: 1 in sim.CheckOptions.", failure, seed, version)
-				return
+		first, last := versionsOf(seed, subject)
+		if failure := checkRun(seed, newService(subject, o.Operation, first, last)); failure != "" {
+			if limit := clock.Limit(); limit != "" {
+				failure += "\nThe cause may also be the wall clock. " + limit
 			}
+			t.Errorf("sim.Check %s\nThis run has the seed %[2]d. To repeat it alone, set Seed: %[2]d, Runs: 1 in sim.CheckOptions.", failure, seed)
+			return
 		}
 	}
 	if log, ok := t.(interface{ Log(args ...any) }); ok && clock.Limit() != "" {
@@ -144,12 +141,12 @@ func (o CheckOptions) subject(clock *isolate.Clock) *contract.Subject {
 }
 
 // checkRun makes one run, and describes what it has found.
-func checkRun(seed uint64, version int, s *service) (failure string) {
-	if version == protocol.Newest && seed%3 == 0 {
+func checkRun(seed uint64, s *service) (failure string) {
+	if seed%3 == 0 {
 		s.reference.LeaseLag = checkLeaseLagMillis
 	}
 	fault := contract.Catch(func() {
-		w := newWorld(seed, Options{Protocol: version, Tier: "model", Messages: checkMessages, service: s})
+		w := newWorld(seed, Options{Tier: "model", Messages: checkMessages, service: s})
 		if r := w.run(); r.Violation != "" {
 			failure = fmt.Sprintf("found that the group broke %s\nIs the machine deterministic? Results and writes may follow from the rows and the call alone.", r.Violation)
 		} else {
@@ -164,33 +161,19 @@ func checkRun(seed uint64, version int, s *service) (failure string) {
 	return failure
 }
 
-// versionsOf returns the protocol versions of a seed's runs, and the machine versions that they begin
-// and end with. Older protocols have only machine version 1, so a machine with more gets them less often.
-func versionsOf(seed uint64, s *contract.Subject) (protocols []int, first, last int) {
+// versionsOf returns the machine versions that a seed's run begins and ends with.
+func versionsOf(seed uint64, s *contract.Subject) (first, last int) {
 	first, last = s.Current.Oldest, s.Current.Newest
 	if s.Previous != nil {
 		first = max(first, s.Previous.Oldest)
 	}
 	switch {
 	case last == 1 || first == 1 && seed%4 == 0:
-		return protocolsOf(seed), 1, 1
+		return 1, 1
 	case s.Previous != nil && seed%4 == 0: // the two releases are compared for a whole run
 		last = first
 	case s.Previous == nil && seed%4 == 3: // as in a new cluster
 		first = last
 	}
-	return []int{protocol.Newest}, first, last
-}
-
-// protocolsOf gives odd seeds the newest version, and each older version every third even seed.
-// A new version thus takes no run from an older one.
-func protocolsOf(seed uint64) (versions []int) {
-	if seed%2 == 1 {
-		return []int{protocol.Newest}
-	}
-	const turns = 3
-	for version := protocol.Oldest + int(seed/2%turns); version < protocol.Newest; version += turns {
-		versions = append(versions, version)
-	}
-	return versions
+	return first, last
 }

@@ -13,7 +13,7 @@ import (
 func must(t *testing.T, r Result) {
 	t.Helper()
 	if r.Violation != "" {
-		t.Errorf("%s\n\tagain: tagma sim --seed %d --runs 1 --protocol %d", r.Violation, r.Seed, r.Protocol)
+		t.Errorf("%s\n\tagain: tagma sim --seed %d --runs 1", r.Violation, r.Seed)
 	}
 }
 
@@ -153,18 +153,18 @@ func TestSeeds(t *testing.T) {
 // A liar's requests complete a probation that began under load, seconds after the last delay [I9].
 func TestOldDelaysCostNoView(t *testing.T) {
 	testenv.FullTier(t)
-	must(t, Run(700_096, Options{Protocol: 4, Byzantine: kindUnscripted}))
+	must(t, Run(700_096, Options{Byzantine: kindUnscripted}))
 }
 
 // A liar gives its checkpoints to some replicas only, so that their short logs fill up at different slots [I9].
 func TestUnevenCheckpointsCostNoView(t *testing.T) {
 	testenv.FullTier(t)
-	must(t, Run(1_942_527_032, Options{Protocol: 4, Horizon: 1500}))
+	must(t, Run(1_942_527_032, Options{Horizon: 1500}))
 }
 
 // A member that was replaced starts again, and its log repeats all of its epoch: it
 // holds more checkpoints than a member may [I7].
 func TestReplacedMemberStartsAgain(t *testing.T) {
 	testenv.FullTier(t)
-	must(t, Run(2768, Options{Protocol: 1, Messages: 30_000}))
+	must(t, Run(2768, Options{Messages: 30_000}))
 }

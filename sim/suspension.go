@@ -16,16 +16,13 @@ type suspension struct {
 // drawPauses gives paused hosts to one unrestricted run in eight, and to a third of those with selective liars.
 func (p *plan) drawPauses(c *Chooser, o Options) {
 	selective := o.Byzantine == kindSelective
-	if !o.restrictsFaults() && p.hasLaterFaults() && (selective && c.Chance(1, 3) || !selective && !o.pinned && c.Chance(1, 8)) {
+	if !o.restrictsFaults() && (selective && c.Chance(1, 3) || !selective && !o.pinned && c.Chance(1, 8)) {
 		p.kinds = append(p.kinds, faultSuspend)
 	}
 }
 
 // suspendHosts pauses a node's host, and perhaps a second one with it.
 func (w *World) suspendHosts(c *Chooser, first *node) {
-	if !w.plan.hasDirectory() {
-		return
-	}
 	w.mark("fault: " + pausedHosts)
 	until := w.now + micros(c.Scale(100, maxSuspension))*millisecond
 	for _, n := range []*node{first, w.nodes[c.Choose(len(w.nodes))]}[:1+c.Choose(2)] {

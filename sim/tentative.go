@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/tagma-db/tagma/internal/base/wire"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/sim/internal/contract"
@@ -105,5 +104,5 @@ func (t *tentatives) finish() {
 func (w *World) strandsCertificate(from, to *node, f *wire.Frame) bool {
 	p := &w.plan
 	holder := p.drop / 3 % p.n
-	return p.drop%3 == 2 && protocol.Has(p.protocol, protocol.TentativeReplies) && lonecert.Loses(f, from.id == holder, to.id == holder)
+	return p.drop%3 == 2 && lonecert.Loses(f, from.id == holder, to.id == holder)
 }

@@ -20,10 +20,10 @@ const (
 )
 
 // drawUnscripted gives one in six unrestricted runs unscripted liars, and half of those timely
-// links. It leaves protocol 1 alone, whose seeds still make the runs of its release.
+// links.
 func (p *plan) drawUnscripted(c *Chooser, o Options) Options {
 	restricted := o.Byzantine != "" || o.restrictsFaults()
-	if !restricted && p.hasDirectory() && p.n >= 4 && c.Chance(1, 6) {
+	if !restricted && p.n >= 4 && c.Chance(1, 6) {
 		o.Byzantine, o.Calm = kindUnscripted, c.Chance(1, 2)
 	}
 	if o.Byzantine == kindUnscripted && o.Calm {

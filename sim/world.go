@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/storage"
 )
@@ -26,7 +27,7 @@ type World struct {
 	cfg        *message.Config // of the first epoch
 	eras       []era           // of all that correct replicas entered
 	operator   auth.Signer
-	governance *governance    // nil under protocol 1
+	governance *governance
 	hostile    *hostileClient // nil: there is none
 	renewal    *renewal       // nil: none is under way
 	outage     outage
@@ -141,12 +142,9 @@ func newWorld(seed uint64, o Options) *World {
 	w.pace = w.source.of("pace")
 	w.plan = draw(w.source, o)
 	p := &w.plan
-	w.result.Seed, w.result.Protocol = seed, p.protocol
+	w.result.Seed, w.result.Protocol = seed, protocol.Newest
 	w.verifier = verifierOf(p.real)
-	w.cfg = &message.Config{Cluster: wire.Digest(sha256.Sum256([]byte("sim"))), Group: 7, Epoch: 3, Offset: uint64(p.offset), Params: p.params}
-	if p.hasDirectory() {
-		w.cfg.Group, w.cfg.Epoch = 0, 0
-	}
+	w.cfg = &message.Config{Cluster: wire.Digest(sha256.Sum256([]byte("sim"))), Params: p.params}
 	for id := range p.n {
 		s := signerOf(seed, "replica "+string(rune('0'+id)), p.real)
 		w.signers = append(w.signers, s)
@@ -173,15 +171,14 @@ func newWorld(seed uint64, o Options) *World {
 			w.addNode(id)
 		}
 	}
-	w.result.Primary = w.result.Byzantine == w.cfg.Size().F() && p.kindOf[p.offset] != ""
+	w.result.Primary = w.result.Byzantine == w.cfg.Size().F() && p.kindOf[firstPrimary] != ""
 	w.net, w.scarcity = newNetwork(w), newScarcity(w)
 	w.lowerQuota()
 	for i := range p.clients {
 		w.clients = append(w.clients, newClient(w, i))
 	}
-	if w.hostile = newHostileClient(w); p.hasDirectory() {
-		w.governance = newGovernance(w)
-	}
+	w.hostile = newHostileClient(w)
+	w.governance = newGovernance(w)
 	return w
 }
 

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/quorum"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // The other faults end at the healing, so they cannot show that a group works without some of its members.
@@ -33,7 +32,7 @@ type zoneLoss struct {
 func (p *plan) drawZones(c *Chooser, o Options) {
 	size := quorum.Size(o.N)
 	switch {
-	case !protocol.Has(p.protocol, protocol.ManySessions), o.restrictsFaults(), o.pinned: // the seeds of earlier versions keep their runs
+	case o.restrictsFaults(), o.pinned:
 		return
 	case o.N == 0 && c.Chance(1, 8):
 		p.n = []int{6, 6, 6, 9}[c.Choose(4)]

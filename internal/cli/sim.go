@@ -6,7 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/tool/campaign"
 	"github.com/tagma-db/tagma/sim"
 )
@@ -22,8 +21,7 @@ func (a *app) simCmd() *cobra.Command {
 		Short: "Simulate clusters under faults and check the invariants",
 		Long: `Sim runs the nodes of one group on simulated networks, disks and clocks. It injects
 crashes, partitions, Byzantine replicas and a hostile client, and checks the protocol's
-invariants after every event. The cluster runs the newest protocol version unless
---protocol names another. The same seed gives the same run; one run in fifty is
+invariants after every event. The same seed gives the same run; one run in fifty is
 repeated to verify that.
 
 If an invariant is violated, sim saves the first failing run to a file for --replay
@@ -36,9 +34,6 @@ and exits with code 4. --shrink minimizes that run first, which can take minutes
   tagma sim --replay tagma-sim-17-small.json --story run.txt`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if s.Replay != "" && cmd.Flags().Changed("protocol") {
-				return usage("omit it; the file says which version it was recorded under", "--protocol cannot be combined with --replay")
-			}
 			stop := periodically(func() {
 				if made, runs, violations := s.Progress(); made < runs {
 					fmt.Fprintf(a.err, "%d of %d runs, %d violations\n", made, runs, violations)
@@ -56,7 +51,6 @@ and exits with code 4. --shrink minimizes that run first, which can take minutes
 	f.IntVar(&s.Runs, "runs", 200, "`number` of runs")
 	f.Uint64Var(&s.Seed, "seed", 1, "`seed` of the first run, incremented for each further run")
 	f.StringVar(&s.Options.Tier, "tier", "", "simulation `tier`: model (simulated signatures and storage) or codec (Ed25519, Pebble) (default: mostly model)")
-	f.IntVar(&s.Options.Protocol, "protocol", client.NewestProtocol(), "protocol `version` of the simulated cluster")
 	f.StringVar(&s.Replay, "replay", "", "replay the run saved in this `file`")
 	f.BoolVar(&s.Shrink, "shrink", false, "minimize the first failing run")
 	f.StringVar(&s.Story, "story", "", "write the event log to this `file` (with --runs 1 or --replay)")

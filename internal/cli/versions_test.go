@@ -1,17 +1,12 @@
 package cli
 
 import (
-	"fmt"
 	"os"
-	"os/exec"
 	"regexp"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/input"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 func TestExplainGivesTheRequestLimitOfTheManual(t *testing.T) {
@@ -30,17 +25,5 @@ func TestExplainGivesTheRequestLimitOfTheManual(t *testing.T) {
 	want := input.Size(int(mebibytes * (1 << 20)))
 	if _, stdout, _ := tagma(t, "", "config", "explain"); !regexp.MustCompile(`(?m)^request +` + want + `,`).MatchString(stdout) {
 		t.Errorf("the manual allows a request %s, but config explain prints\n%s", want, stdout)
-	}
-}
-
-func TestCampaignSimCoversEveryProtocol(t *testing.T) {
-	testenv.FullTier(t) // it needs make
-	recipe, err := exec.CommandContext(t.Context(), "make", "-n", "-C", "../..", "campaign-sim").CombinedOutput()
-	want := "for version in"
-	for version := protocol.Newest; version >= protocol.Oldest; version-- {
-		want += fmt.Sprint(" ", version)
-	}
-	if want += "; do bin/tagma sim --protocol $version "; err != nil || !strings.Contains(string(recipe), want) {
-		t.Errorf("the recipe lacks %q: %v\n%s", want, err, recipe)
 	}
 }

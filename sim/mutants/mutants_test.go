@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -35,8 +34,7 @@ func listedRows(t *testing.T) (listed []mutant) {
 		check(t, err)
 		listed = append(listed, parseRows(filepath.ToSlash(name), string(content))...)
 	}
-	protocol, _ := strconv.Atoi(os.Getenv("SIM_PROTOCOL"))
-	return append(listed, tableRows(protocol)...)
+	return append(listed, tableRows()...)
 }
 
 // featureRows turns off each feature of the frozen protocol versions. The workload of its name must then have another transcript.

@@ -164,14 +164,11 @@ func byCampaign(mutants []mutant) (all []mutant) {
 	return all
 }
 
-// tableRows turns each entry of the exported table into an edit row. Protocol 0 is the newest.
-func tableRows(protocol int) (all []mutant) {
+// tableRows turns each entry of the exported table into an edit row.
+func tableRows() (all []mutant) {
 	for i, entry := range Mutants {
 		m := mutant{where: fmt.Sprint("table:", i+1), name: entry.Name, catcher: tableCatcher(entry),
 			rows: []row{{file: entry.File, verb: "edit", text: entry.Old, with: entry.New, exact: true}}}
-		if protocol != 0 && protocol < entry.Hunt.Since {
-			m.exempt = fmt.Sprint("the check exists from protocol ", entry.Hunt.Since)
-		}
 		all = append(all, m)
 	}
 	return all

@@ -22,7 +22,6 @@ type Hunt struct {
 	Primary   bool
 	Crash     bool
 	Runs      int // at most; 0: 300
-	Since     int // the first protocol version that has the check; 0: all
 }
 
 // Mutants are the planted bugs.
@@ -177,7 +176,7 @@ var Mutants = []Mutant{
 	{Name: "a body whose request has executed is not taken in", File: "internal/host/receive.go",
 		Old:        "\t\treturn h.stepReceived(from.Replica, v)\n",
 		New:        "\t\tq, ok := m.Request()\n\t\treturn ok && h.answered(q) || h.stepReceived(from.Replica, v)\n",
-		Invariants: []string{"I9", "I10"}, Directed: "./sim TestOutagesAtProtocol1"},
+		Invariants: []string{"I9", "I10"}, Directed: "./sim TestOutages"},
 	{Name: "an idle replica keeps its timer", File: "internal/pbft/timer.go",
 		Old: "return r.catchUp.joining || r.openSlot() != nil", New: "return r.exec.ordered > 0 || r.openSlot() != nil",
 		Invariants: []string{"I10"}, Hunt: Hunt{Byzantine: "none"}},
@@ -261,19 +260,19 @@ var Mutants = []Mutant{
 		Invariants: []string{"I9"}, Directed: "./internal/pbft TestSuddenlySlowPrimaryIsLeft"},
 	{Name: "a client's statement counts as a member's", File: "internal/cluster/group/facts.go",
 		Old: "if !entitled || ", New: "if !entitled && false || ",
-		Invariants: []string{"access"}, Hunt: Hunt{Since: 2}},
+		Invariants: []string{"access"}},
 	{Name: "a proposal's signatures are not verified", File: "internal/cluster/directory/proposal.go",
 		Old: "case !v.Verify(s.Key, signed, s.Bytes):", New: "case !v.Verify(s.Key, signed, s.Bytes) && false:",
-		Invariants: []string{"access", "I11"}, Hunt: Hunt{Since: 2}},
+		Invariants: []string{"access", "I11"}},
 	{Name: "a confined client reads any keyspace", File: "internal/host/exec/fence.go",
 		Old: "case !s.Policy.Client(client).May(keyspace, 0):", New: "case s.Policy.Client(client) == nil:",
-		Invariants: []string{"access", "I2"}, Hunt: Hunt{Since: 2}},
+		Invariants: []string{"access", "I2"}},
 	{Name: "a read-only client writes", File: "internal/host/exec/fence.go",
 		Old: "return !c.state.Policy.Client(key).Has(directory.Write)", New: "return c.state.Policy.Client(key) == nil && directory.Write != 0",
-		Invariants: []string{"I2"}, Hunt: Hunt{Since: 2}},
+		Invariants: []string{"I2"}},
 	{Name: "any client fetches the state", File: "internal/host/serve.go",
 		Old: "case rights.Policy.MayBackUp(key):", New: "default:",
-		Invariants: []string{"access"}, Hunt: Hunt{Since: 2}},
+		Invariants: []string{"access"}},
 	{Name: "a client has no window", File: "internal/session/sending.go",
 		Old: "if !c.window.Admits(size) || ", New: "if size < 0 || ",
 		Invariants: []string{"overload"}, Directed: "./internal/session TestExcessWaitsUnsentAndFailsDefinitely"},

@@ -14,7 +14,7 @@ import (
 // changes the size or the options of a run, or asks for output.
 var knobs = []string{
 	"PATH", "KUBECONFIG",
-	"PLANNER_SEEDS", "TABLE_RECORDS", "STATE", "LOAD", "MUTANT_TIMEOUT", "SIM_PROTOCOL", "SIM_HOSTILE", "SIM_BYZANTINE", "SIM_PRIMARY", "SIM_CALM",
+	"PLANNER_SEEDS", "TABLE_RECORDS", "STATE", "LOAD", "MUTANT_TIMEOUT", "SIM_HOSTILE", "SIM_BYZANTINE", "SIM_PRIMARY", "SIM_CALM",
 	"SIM_MARKS", "SIM_LOG", "SIM_SCRIPT", "CLUSTER_LOG", "RECORD_RELEASE",
 }
 

@@ -45,9 +45,6 @@ type cluster struct {
 func (p plan) genesis() *client.Genesis {
 	g := testcluster.Genesis(p.nodes)
 	g.Demo, g.Clients = true, make([]string, genesisKeys)
-	if p.has("upgrade") {
-		g.Protocol--
-	}
 	g.Params.IntervalSlots, g.Params.LogSlots = 32, 64 // a node that was down for seconds then needs a state transfer
 	g.Settings = map[string]string{"rebalance": "off", "probe-interval": "2s", "move-page-bytes": "4KiB", directory.ShardBytesName: "16KiB"}
 	for id := range g.Nodes {

@@ -21,7 +21,7 @@
 //   - Some or all nodes lose power, mostly in the middle of a sync. Meanwhile links are cut, slowed and reset.
 //   - Every run has keys and watches through the Go client and etcd's API, and transactions across groups. It draws
 //     each other application on its own. A third of the seeds have DynamoDB's, through three gateways.
-//   - Nodes are replaced, added and drained. Groups grow, a keyspace moves, a key is revoked, the protocol is upgraded,
+//   - Nodes are replaced, added and drained. Groups grow, a keyspace moves, a key is revoked,
 //     and backups are restored.
 //
 // The faults last for 30 s, and each check of the fourth phase may fail for 90 s.

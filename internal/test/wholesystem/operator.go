@@ -159,20 +159,6 @@ func (o *operator) resize(ctx context.Context, _ *rand.Rand) error {
 	return o.execute(ctx, &directory.Resize{Size: groupSize + 1})
 }
 
-// upgrade enables the newest protocol version in a cluster that was founded with the one before.
-func (o *operator) upgrade(ctx context.Context, _ *rand.Rand) error {
-	return o.insist(ctx, func() error {
-		view, _, err := o.conn.View(ctx)
-		if err != nil {
-			return err
-		}
-		u := governance.NewUpgrade(o.conn, view, governance.Options{Keys: admin.Keys{Dir: o.cluster.Dir}, Timeout: o.options.Timeout, Wait: true})
-		u.Enable = true
-		_, err = u.Run(ctx)
-		return err
-	})
-}
-
 // addAndRevokeClient requires that a key works once it is added, and no longer once its revocation is complete.
 func (o *operator) addAndRevokeClient(ctx context.Context, _ *rand.Rand) error {
 	options := o.options

@@ -52,7 +52,6 @@ type change struct {
 }
 
 var changes = []change{
-	{"upgrade", 3, func(p plan) bool { return p.liar < 0 }, (*operator).upgrade},
 	{"replace", 3, nil, (*operator).replaceNode},
 	{"add-and-drain", 4, nil, (*operator).addAndDrain},
 	{"move", 3, func(p plan) bool { return p.groups > 1 }, (*operator).moveKeyspace},

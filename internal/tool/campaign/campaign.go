@@ -101,8 +101,6 @@ func (c *Campaign) check() error {
 	switch {
 	case o.Tier != "" && o.Tier != "model" && o.Tier != "codec":
 		return advice.Usage("give model or codec, or leave it out for a mix", "unknown tier %q", o.Tier)
-	case o.Protocol < 0 || o.Protocol == 0 && c.Replay == "" || o.Protocol > client.NewestProtocol():
-		return advice.Usage(fmt.Sprintf("this build simulates versions 1 to %d", client.NewestProtocol()), "--protocol is %d", o.Protocol)
 	case c.Runs < 1:
 		return advice.Usage("give at least 1", "--runs is %d", c.Runs)
 	case o.Byzantine == "" && f == 0:
@@ -126,6 +124,10 @@ func (c *Campaign) readReplay() error {
 	script, err := decodeReplay(text)
 	if err != nil {
 		return advice.Refuse("use a file that `tagma sim` wrote", "%s is not a valid replay file: %.300s", c.Replay, err)
+	}
+	if script.Protocol != 0 && script.Protocol != client.NewestProtocol() {
+		return advice.Refuse("replay it with the release that wrote it",
+			"%s is a run under protocol %d, and this build simulates only protocol %d", c.Replay, script.Protocol, client.NewestProtocol())
 	}
 	c.Runs, c.Seed, c.Options = 1, script.Seed, script.Options
 	return nil
@@ -291,7 +293,7 @@ const maxShrink = 3000
 // keep makes a failed run again to have its choices, and writes them.
 func (c *Campaign) keep(ctx context.Context, x *sim.Result) (*Failure, error) {
 	name := c.Replay
-	script := sim.Script{Format: sim.ScriptFormat, Seed: x.Seed, Shows: x.Violation, Options: c.Options}
+	script := sim.Script{Format: sim.ScriptFormat, Protocol: client.NewestProtocol(), Seed: x.Seed, Shows: x.Violation, Options: c.Options}
 	if name == "" || c.Shrink {
 		script.Log = nil
 		if name = fmt.Sprintf("tagma-sim-%d.json", x.Seed); c.Shrink {

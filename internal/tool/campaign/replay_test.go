@@ -2,6 +2,9 @@ package campaign
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/allocs"
@@ -16,4 +19,15 @@ func FuzzReplay(f *testing.F) {
 			t.Errorf("format %d is accepted", script.Format)
 		}
 	})
+}
+
+func TestReplayOfAnotherProtocolIsRefused(t *testing.T) {
+	c := Campaign{Replay: filepath.Join(t.TempDir(), "run.json")}
+	text := fmt.Appendf(nil, `{"format":%d,"seed":7,"protocol":7,"choices":{}}`, sim.ScriptFormat)
+	if err := os.WriteFile(c.Replay, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "a run under protocol 7") {
+		t.Errorf("the replay ends with %v", err)
+	}
 }

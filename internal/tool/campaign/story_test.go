@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/sim"
 )
 
@@ -19,7 +18,6 @@ func TestInterruptedRunLeavesTheOldStory(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	c := Campaign{Runs: 1, Story: path}
-	c.Options.Protocol = 1
 	if _, err := c.Run(ctx); err == nil || !strings.Contains(err.Error(), "interrupted") {
 		t.Errorf("the run ends with %v", err)
 	}
@@ -30,7 +28,7 @@ func TestInterruptedRunLeavesTheOldStory(t *testing.T) {
 
 func TestReportCountsTheExcusesOfTheStory(t *testing.T) {
 	c := Campaign{Runs: 1, Seed: 3, Story: filepath.Join(t.TempDir(), "story")}
-	c.Options = sim.Options{Protocol: client.NewestProtocol(), Crash: true, Tier: "model", Messages: 3000}
+	c.Options = sim.Options{Crash: true, Tier: "model", Messages: 3000}
 	report, err := c.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -124,7 +124,7 @@ func TestMoveBetweenVersions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runScript(t, func(w *world) {
 				s := apart()
-				s.version = protocol.V2
+				s.version = previousVersion
 				w.found(s)
 				k := w.truth.spaces[0]
 				c := w.user(k)
@@ -132,7 +132,7 @@ func TestMoveBetweenVersions(t *testing.T) {
 				w.blockPages()
 				w.move(k, 2)
 				w.await("the copy to begin", w.copying)
-				c.fill(numbered, 1, 40<<10) // overdraws the credit of protocol 2
+				c.fill(numbered, 1, 40<<10)
 				w.withholdNewVersion(func(n *node) bool { return slices.Contains(late, n.id) })
 				w.await("the last page", func() bool { return w.truth.ledger(2).state().Status.Phase >= directory.Arrived })
 				versions := []int{w.truth.ledger(1).state().Policy.Protocol, w.truth.ledger(2).state().Policy.Protocol}

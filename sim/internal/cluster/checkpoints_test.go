@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -29,8 +28,8 @@ type busyGroup struct {
 	paused bool
 }
 
-func (w *world) foundBusy(version int) *busyGroup {
-	w.found(setup{nodes: 5, groups: [][]int{firstFour}, keyspaces: 1, version: version, interval: 1024})
+func (w *world) foundBusy() *busyGroup {
+	w.found(setup{nodes: 5, groups: [][]int{firstFour}, keyspaces: 1, interval: 1024})
 	b := &busyGroup{world: w, writer: w.user(w.truth.spaces[0]), reader: w.newKey().Key}
 	w.net.endpoints[b.reader] = b
 	w.command(&directory.PutClient{Client: directory.Client{Key: b.reader, Rights: directory.Proofs}})
@@ -84,28 +83,18 @@ func (b *busyGroup) requireProof(limit, maxAge millis) {
 	b.require(asked-read.Time <= maxAge, "a verified read is %d ms old", asked-read.Time)
 }
 
-func runBusy(t *testing.T, version int, script func(*busyGroup)) {
+func runBusy(t *testing.T, script func(*busyGroup)) {
 	runScript(t, func(w *world) {
-		b := w.foundBusy(version)
+		b := w.foundBusy()
 		script(b)
 		b.paused = true
-	})
-}
-
-func TestDeferralBeginsWithTheUpgrade(t *testing.T) {
-	runBusy(t, protocol.V3, func(b *busyGroup) {
-		b.requireDeferral(false, "under protocol 3")
-		b.startUpgrade()
-		b.awaitUpgrade()
-		b.sleep(5 * second)
-		b.requireDeferral(true, "after the upgrade")
 	})
 }
 
 func TestDeferralKeepsVerifiedReadsFresh(t *testing.T) {
 	testenv.FullTier(t)
 	const roundTrip = 30
-	runBusy(t, protocol.Newest, func(b *busyGroup) {
+	runBusy(t, func(b *busyGroup) {
 		b.sleep(5 * second)
 		b.requireDeferral(true, "without readers")
 		b.sleep(whileDeferred)
@@ -126,7 +115,7 @@ func TestDeferralKeepsVerifiedReadsFresh(t *testing.T) {
 }
 
 func TestDeferralLetsALoneReplicaAnswer(t *testing.T) {
-	runBusy(t, protocol.Newest, func(b *busyGroup) {
+	runBusy(t, func(b *busyGroup) {
 		b.sleep(5 * second)
 		b.nextCheckpoint()
 		b.sleep(whileDeferred)
@@ -139,7 +128,7 @@ func TestDeferralLetsALoneReplicaAnswer(t *testing.T) {
 func TestDeferralKeepsBuffersWithinTheirBudget(t *testing.T) {
 	testenv.Slow(t)
 	const budget = 320 << 10 // four seconds of values
-	runBusy(t, protocol.Newest, func(b *busyGroup) {
+	runBusy(t, func(b *busyGroup) {
 		b.sleep(5 * second)
 		b.requireDeferral(true, "with enough memory")
 		b.host(2).Plane().SetJournal(budget)
@@ -151,7 +140,7 @@ func TestDeferralKeepsBuffersWithinTheirBudget(t *testing.T) {
 }
 
 func TestDeferralEndsWhileADiskIsFull(t *testing.T) {
-	runBusy(t, protocol.Newest, func(b *busyGroup) {
+	runBusy(t, func(b *busyGroup) {
 		b.nodes[2].full = true
 		b.sleep(5 * second)
 		b.requireDeferral(false, "with a full disk")
@@ -160,7 +149,7 @@ func TestDeferralEndsWhileADiskIsFull(t *testing.T) {
 }
 
 func TestDeferralEndsWhileALearnerJoins(t *testing.T) {
-	runBusy(t, protocol.Newest, func(b *busyGroup) {
+	runBusy(t, func(b *busyGroup) {
 		b.hold(4)
 		b.command(&directory.Resize{Size: 5})
 		b.await("the step", func() bool { return b.truth.ledger(0).state().Step() != nil })
@@ -171,7 +160,7 @@ func TestDeferralEndsWhileALearnerJoins(t *testing.T) {
 }
 
 func TestDeferralLetsTheViewTimeoutShrink(t *testing.T) {
-	runBusy(t, protocol.Newest, func(b *busyGroup) {
+	runBusy(t, func(b *busyGroup) {
 		failOver := func(primary int) millis {
 			began := b.now
 			b.net.drop = func(from, _ *node, _ *wire.Frame) bool { return from == b.nodes[primary] }
@@ -193,7 +182,7 @@ func TestDeferralLetsTheViewTimeoutShrink(t *testing.T) {
 
 // A replica without a quorum cannot ask for a checkpoint, so the guide's three seconds must hold unasked.
 func TestDeferralCertifiesEveryWriteInThreeSeconds(t *testing.T) {
-	runBusy(t, protocol.Newest, func(b *busyGroup) {
+	runBusy(t, func(b *busyGroup) {
 		b.sleep(5 * second)
 		b.nextCheckpoint()
 		took := b.nextCheckpoint()

@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/session"
@@ -70,17 +69,12 @@ type operation struct {
 func (w *world) newClient(k *keyspace, s auth.Signer) *client {
 	c := &client{w: w, key: s.Public(), signer: s, space: k, session: w.newSession(), open: map[uint64]*operation{}}
 	c.table = route.NewTable(directory.NewCopy(w.founding, w.first, idealsig.Verifier{}), idealsig.Verifier{})
-	c.table.HasDirectory = protocol.Has(w.version, protocol.Directory)
+	c.table.HasDirectory = true
 	c.path = c.table.Path(k.name)
 	c.core = session.NewClient(c.path.Group().Config, session.ClientDefaults(), s, k.name, c.session)
-	if !protocol.Has(w.version, protocol.FlowControl) {
-		c.core.DisableBackoff()
-	}
-	if !w.oldTools || len(w.clients)%2 == 0 { // the others are of an earlier release
+	if !w.oldTools || len(w.clients)%2 == 0 { // the others ask for final replies only
 		c.core.AcceptTentative()
-		if protocol.Has(w.version, protocol.BoundedExtensions) { // the same release brought both
-			c.core.RepeatOnLoss() // it is told of no loss, so the slow back-off has to do
-		}
+		c.core.RepeatOnLoss() // it is told of no loss, so the slow back-off has to do
 	}
 	w.net.endpoints[c.key], w.clients = c, append(w.clients, c)
 	return c

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -162,22 +161,5 @@ func TestNewSessionsAfterAClockJumpOfAYear(t *testing.T) {
 		k.requireExpiry(9900, 12*second)
 		w.configure("rebalance", "on")
 		w.within(10*second, "rebalancing", func() bool { return w.truth.settled })
-	})
-}
-
-func TestUpgradeRepairsAnEarlierClockJump(t *testing.T) {
-	runScript(t, func(w *world) {
-		s := oneGroup()
-		s.version = protocol.V2
-		w.found(s)
-		k := w.truth.spaces[0]
-		c := w.user(k)
-		w.clocksWereAhead(c)
-		c.grant()
-		w.sleep(20 * second)
-		w.require(k.leased(), "protocol 2 has changed: a lease expired while agreed time was ahead")
-		w.startUpgrade()
-		w.awaitUpgrade()
-		k.requireExpiry(9*second, 13*second)
 	})
 }

@@ -25,8 +25,8 @@ func TestMain(m *testing.M) {
 // campaigns are the random scenarios, with the steps that they must crash at and what
 // else a long campaign must cover.
 var campaigns = map[string]struct{ steps, others []string }{
-	"governance": {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "cut links", "partitions", "silent endings"}},
-	"upgrades":   {upgradeSteps, []string{"upgrades from 2", "upgrades from 3", "upgrades from 4", "second upgrades", "operators removed", "keyspaces moved", "group created", "full disks"}},
+	"governance": {governanceSteps, []string{"keys rotated", "nodes wiped", "resizes 4-7-4", "cut links", "partitions", "silent endings"}},
+	"upgrades":   {upgradeSteps, []string{"founded at 2", "founded at 3", "founded at 4", "operators removed", "keyspaces moved", "group created", "full disks"}},
 	"machines": {upgradeSteps, []string{"rollbacks", "reads during a switch", "keyspaces moved", "keyspaces restored", "old programs refused", "old programs refused after a transfer",
 		"logs that need a dropped version", "groups created without the first version", "recoveries beside an upgrade", "unscripted liars", "partitions", "full disks"}},
 	"recovery":     {nil, []string{"crashes after a recovery", "older directories", "silent endings"}},
@@ -59,7 +59,7 @@ func transactionCoverage() []string {
 		"outcomes from a cancellation", "ordinary operations", "snapshots", "paused snapshots", "locks that outlast their deadline without faults",
 		"moves with locks", "splits with locks", "epochs with locks", "deletions with locks", "successive liars", "long outages",
 		"moves with fences", "splits with fences", "epochs with fences", "parts that met their fence", "parts that met a moved fence", "parts that overtook their fence",
-		"stale parts", "commits after a turn", "commits of released clients", "upgrades with locks", "scans that met a lock",
+		"stale parts", "commits after a turn", "upgrades with locks", "scans that met a lock",
 		"lock-free reads of present keys", "lock-free reads of missing keys", "lock-free reads that found a change",
 		"notices lost", "notices delayed", "notices replayed", "false *control.Notices", "false *control.Notify",
 		"slow links", "skewed clocks", "partitions", "full disks", "silent endings"}
@@ -75,7 +75,7 @@ func convictionCoverage() []string {
 		"liars that wiped their disks", "evicted liars that answered again", "liars drained", "liars that waited for a spare",
 		"proofs by a node's own retired key", "proofs by a quorum of retired keys", "false proofs stated in group 0", "nodes framed by their whole group",
 		"seats taken from a node with another build", "removals held at the limit", "seat forfeited", "last seat taken", "convicted primaries deposed",
-		"liars replaced", "liars removed", "liars pardoned", "old proofs replayed", "lies beside a move", "lies beside a split", "lies before an upgrade",
+		"liars replaced", "liars removed", "liars pardoned", "old proofs replayed", "lies beside a move", "lies beside a split",
 		"groups rebuilt beside a conviction", "convictions restored", "partitions", "full disks"}
 	for _, x := range slanders {
 		all = append(all, "accusations with "+x.name)
@@ -198,15 +198,6 @@ func TestCampaign(t *testing.T) {
 		}
 	}
 	t.Logf("%s: %d seeds from %d without a violation, trace %.8x", name, runs, first, trace.Sum(nil))
-}
-
-// In these seeds a new client reaches a replica that has not executed the upgrade yet.
-func TestNewClientAtAReplicaBeforeTheUpgrade(t *testing.T) {
-	for _, seed := range []uint64{17, 675, 1015} { // the last has a new operator
-		if r := play(governance, seed, nil); r.Violation != "" {
-			t.Errorf("seed %d violates %s", seed, r.Violation)
-		}
-	}
 }
 
 // In the first seed, a write is dated by members that are still ahead of their hosts, which were set back.

@@ -8,7 +8,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
@@ -83,15 +82,12 @@ func TestDelegationsEndWithTheirTimeAndTheirOperator(t *testing.T) {
 	})
 }
 
-// Before protocol 5 no replica accepts a delegation, and the members submit the operator's upgrade instead.
-func TestDelegationsWaitForTheUpgrade(t *testing.T) {
+func TestMembersSubmitOnlyWhatOperatorsHaveSigned(t *testing.T) {
 	runScript(t, func(w *world) {
-		w.found(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 1, version: protocol.V4})
+		w.found(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 1})
 		operator := w.operators[0]
 		w.configure("max-txn-ops", "99")
 		w.sleep(second)
-		w.requireRequestRuns(false, "a delegation at protocol 4", w.validDelegate(operator))
-		w.requireForwardRuns(false, "a delegation at protocol 4", w.validDelegate(operator))
 
 		submitFor := func(op []byte) func(*node) *wire.Frame {
 			return func(*node) *wire.Frame { return control.Packet{Body: &control.SubmitFor{Op: op}}.Frame(w.cluster()) }
@@ -106,10 +102,6 @@ func TestDelegationsWaitForTheUpgrade(t *testing.T) {
 		w.require(len(w.truth.ledger(0).slots) == slots, "access: the members have submitted an operation that nobody has signed")
 
 		w.requireRuns(true, "a proposal that an operator hands to the members", p, operator, submitFor(op))
-		p = w.propose(&directory.Upgrade{Upgrade: newestBuild})
-		w.requireRuns(true, "an upgrade that an operator hands to the members", p, operator, submitFor(control.EncodeOp(0, w.consented(p))))
-		w.awaitUpgrade()
-		w.requireRequestRuns(true, "a delegation after the upgrade", w.validDelegate(operator))
 	})
 }
 

@@ -65,7 +65,7 @@ func (p *part) urged() (urged bool) {
 func (c *commits) checkRefusal(p *part, op kv.Prepare, r kv.Result) {
 	w := c.w
 	reason, explained := r.Reply.(kv.RefusalReply)
-	w.require(!explained || op.Ticket != 0, "upgrade: %s has given a released client a reply that it cannot decode", p.k.name)
+	w.require(!explained || op.Ticket != 0, "upgrade: %s has explained its refusal of a part without a ticket", p.k.name)
 	if reason.Stale {
 		w.require(op.MustHold && !p.comparesHold(), "I20: %s has falsely called %v stale", p.k.name, p.tx)
 		w.Coverage["stale parts"]++
@@ -96,7 +96,7 @@ func (t *teller) dawdle(late account, delay millis) *part {
 	t.transact(t.sign(tx, delay+w.between(second/4, 2*second)), never, nil)
 	t.later(w.between(50, twophase.Patience), func() {
 		if w.oneIn(3) {
-			t.report(t.locate(locked), nil)
+			t.scan(t.locate(locked), nil)
 		} else {
 			t.touch(locked, nil)
 		}

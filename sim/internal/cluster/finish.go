@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // silence is longer than any pause between repeated messages.
@@ -72,7 +71,7 @@ func (w *world) lags(n *node) bool {
 
 // confirmedPolicy returns the number of a group's policy, as the operators' tools learn it.
 func (w *world) confirmedPolicy(g *directory.Group) uint64 {
-	if w.oldTools || !protocol.Has(w.truth.dir.Protocol(), protocol.PolicyChanges) {
+	if w.oldTools {
 		return g.Status.Policy
 	}
 	return w.truth.ledger(g.ID).state().Status.Policy

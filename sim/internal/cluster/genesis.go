@@ -23,8 +23,7 @@ type setup struct {
 	clients   int         // keys; 0: founderClients
 	delegates int         // further keys, which may act for any user
 	settings  []string    // names and values, alternating
-	legacy    bool        // founded with protocol 1
-	version   int         // of the protocol, unless legacy; 0: the newest
+	version   int         // of the protocol in the genesis, which only an upgrade may follow; 0: the newest
 	skew      millis      // between clocks, at most
 	expiry    millis      // of sessions; 0: the default
 	interval  message.Seq // slots between checkpoints; 0: 16
@@ -53,9 +52,6 @@ func (w *world) found(s setup) {
 	w.tenures, w.memory, w.custom = tenures{}, newMemoryAudit(), s.custom
 	w.version, w.sessions, w.skew = cmp.Or(s.version, protocol.Newest), host.DefaultSessions(), s.skew
 	w.sessions.Expiry = cmp.Or(s.expiry, w.sessions.Expiry)
-	if s.legacy {
-		w.version = protocol.Oldest
-	}
 	w.operators = []auth.Signer{w.newKey(), w.newKey(), w.newKey()}
 	f := &directory.Founding{Operators: []directory.Operator{{Key: w.operators[0].Public()}}, Threshold: 1, Renewal: true,
 		Policy: directory.FirstPolicy(w.version)}

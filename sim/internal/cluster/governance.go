@@ -16,8 +16,8 @@ var firstFour = []int{0, 1, 2, 3}
 
 // governance changes the operators, clients, keys and size of one group under random faults.
 func governance(w *world) {
-	legacy := w.oneIn(2)
-	w.found(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 1, legacy: legacy, skew: pick[millis](w, 0, 50, 400)})
+	w.skipDraw(2)
+	w.found(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 1, skew: pick[millis](w, 0, 50, 400)})
 	if w.unscripted || w.oneIn(2) {
 		w.corrupt(w.random.IntN(4))
 	}
@@ -26,23 +26,14 @@ func governance(w *world) {
 	c.watch()
 	c.do(increment, longRow, mixed)
 	c.run(mixed, 20, 400)
-	var epoch uint64
 	if w.oneIn(3) {
 		w.replaceDirectly(w.expendable())
-		epoch++
-	}
-	if legacy {
-		w.upgrade(epoch)
 	}
 	w.settle()
 	if w.oneIn(3) {
 		w.changeOperators()
 	} else if w.oneIn(3) {
 		w.replaceFounder()
-	}
-	if legacy {
-		w.startUpgrade()
-		w.awaitUpgrade()
 	}
 	switch w.faults.aim {
 	case "directory founded", "proposal executed", "policy applied":

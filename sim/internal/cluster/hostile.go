@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
@@ -85,11 +84,8 @@ func (h *hostile) keys() []auth.Signer {
 	return []auth.Signer{h.writer, h.reader, h.confined, h.stranger}
 }
 
-// outsiders returns the keys that may read no keyspace. Protocol 1 cannot confine a key.
+// outsiders returns the keys that may read no keyspace.
 func (h *hostile) outsiders() []auth.Signer {
-	if !protocol.Has(h.w.version, protocol.Directory) {
-		return []auth.Signer{h.stranger}
-	}
 	return []auth.Signer{h.stranger, h.confined}
 }
 

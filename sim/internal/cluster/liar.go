@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
@@ -124,7 +123,7 @@ func (a *liar) stalls() bool {
 	if dir.Retry(directory.NodeLearns, uint64(a.n.id)).Failures > 0 {
 		w.Coverage["late learners"]++
 	}
-	return a.behaviour == neverReady || w.Coverage["late learners"] == 0 && protocol.Has(dir.Protocol(), protocol.StepRetries) && dir.Policy.Settings.EvictAfter <= 30*second
+	return a.behaviour == neverReady || w.Coverage["late learners"] == 0 && dir.Policy.Settings.EvictAfter <= 30*second
 }
 
 // forgedPage is a valid page without rows.

@@ -5,13 +5,12 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // moveSteps are the steps at which the moves campaign crashes nodes.
 var moveSteps = []string{"directory copying", "source sending", "target receiving", "target page", "source page", "source sealed",
 	"target arrived", "target open", "directory moved", "source cleaning", "source clean", "target clean",
-	"directory cancelling", "source aborted", "directory cancelled", "target cleaning", "target aborted",
+	"directory cancelling", "source aborted", "directory cancelled", "target cleaning", "source aborted", // twice, because the seed chooses by position
 	"epoch closed", "key retired", "log truncated", "group created", "group retired", "node evicted"}
 
 // moves moves keyspaces among several groups under random faults.
@@ -20,9 +19,6 @@ func moves(w *world) {
 	s := setup{nodes: 5 + w.random.IntN(4), groups: [][]int{firstFour}, keyspaces: 2, skew: pick[millis](w, 0, 50, 400),
 		settings: []string{"move-page-bytes", pick(w, "512", "1KiB", "2KiB")}}
 	switch aim {
-	case "target aborted":
-		w.clockJump(2, moveSteps)
-		return
 	case "target arrived":
 		s.skew = 700
 	case "target cleaning":
@@ -124,22 +120,4 @@ func (w *world) disturbMove(aim string, source uint64) {
 // apart has three groups without a common node, and no probes that could cancel a move.
 func apart() setup {
 	return setup{nodes: 12, groups: [][]int{firstFour, {4, 5, 6, 7}, {8, 9, 10, 11}}, keyspaces: 2, settings: []string{"probe-interval", "1h"}}
-}
-
-// clockJump takes the agreed time of group 1 or 2 far ahead, which must cancel a move
-// from the one to the other under protocol 2.
-func (w *world) clockJump(id uint64, steps []string) {
-	s := apart()
-	s.version = protocol.V2
-	w.found(s)
-	c, k := w.user(w.truth.spaces[id-1]), w.truth.spaces[0]
-	shiftClocks(w.nodes[4*id:4*id+4], jump)
-	w.sleep(followJump)
-	c.do(increment)
-	shiftClocks(w.nodes[4*id:4*id+4], -jump)
-	w.startFaults(steps)
-	w.user(k).run(increment, 10, 100)
-	w.move(k, 2)
-	w.settle()
-	w.require(k.owner.id == 1, "I14: a keyspace moved although agreed time was far ahead")
 }

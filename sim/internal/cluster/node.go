@@ -368,7 +368,6 @@ func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 		n.w.net.lastSent, n.w.net.lastKind = n.w.now, f.Kind
 		n.w.truth.votes.check(n, f)
 		n.noteSigned(f)
-		n.w.truth.checkKind(n, f)
 		n.w.truth.noteTraffic(f)
 		n.w.tenant.sent(to, f)
 		if r := n.replica(f.Group); r != nil && message.IsTentative(f) {

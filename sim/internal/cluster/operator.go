@@ -8,7 +8,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 )
@@ -34,8 +33,7 @@ func (w *world) submit(p *directory.Proposal) (refusal string) {
 	w.logf("proposal: %.100s", p.Command)
 	w.truth.verdicts.signed(p.Command)
 	var r control.Result
-	quiet := protocol.Has(w.truth.dir.Protocol(), protocol.PolicyChanges) && !w.oldTools
-	w.check(codec.Decode(w.order(control.EncodeOp(0, &control.Submit{Proposal: *p, Quiet: quiet})), &r))
+	w.check(codec.Decode(w.order(control.EncodeOp(0, &control.Submit{Proposal: *p, Quiet: !w.oldTools})), &r))
 	return r.Refusal
 }
 
@@ -161,18 +159,4 @@ func (w *world) replaceDirectly(id int) {
 	n := w.newNode(id, key)
 	n.joined = w.first.Follow(directory.Closings{List: chain}, idealsig.Verifier{})
 	n.start()
-}
-
-// upgrade enables protocol 2 in an epoch of group 0.
-func (w *world) upgrade(epoch uint64) {
-	g, u := protocol.Group{Cluster: w.cluster(), Epoch: epoch}, protocol.Upgrade{Version: protocol.V2}
-	var consents [][]byte
-	for _, n := range w.nodes {
-		consents = append(consents, g.Consent(u, n.signer()))
-	}
-	w.check(placement.ParseResult(w.order(protocol.Enable(g.Order(u, w.operators[0]), consents))))
-	for _, n := range w.nodes {
-		w.require(w.truth.dir.Nodes[n.id].Key == n.key, "governance: the first directory has a former key of node %d", n.id)
-	}
-	w.Coverage["upgrades"]++
 }

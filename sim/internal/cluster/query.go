@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/readtxn"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -126,29 +125,11 @@ func (c *commits) noteReads(e *event, pairs []kv.KV) (marked bool) {
 	return len(found) > 0
 }
 
-// readsLightly reports whether the teller and a keyspace know the reads that hold no writer up.
-func (t *teller) readsLightly(k *keyspace) bool {
-	return !t.released && protocol.Has(k.rows.version, protocol.LightReads)
-}
-
 // query reads the markers and two accounts, while the markers change up to twice.
 func (t *teller) query(then func()) {
 	w, q := t.w, t.newQuery(pick(t.w, t.accounts...), pick(t.w, t.accounts...))
 	t.run(w.random.IntN(3), 100, func(then func()) { t.transact(t.sign(t.flip(), second), second, then) })
-	if slices.ContainsFunc(q.tx.parts, func(p *part) bool { return !t.readsLightly(p.k) }) {
-		q.lock(then)
-	} else {
-		q.round(pick[millis](w, 0, 100, 400), then)
-	}
-}
-
-// report reads a keyspace's accounts, with a scan if it can. then may be nil.
-func (t *teller) report(k *keyspace, then func()) {
-	if t.readsLightly(k) {
-		t.scan(k, then)
-	} else {
-		t.read(k, accountKeys, then)
-	}
+	q.round(pick[millis](w, 0, 100, 400), then)
 }
 
 // scan reads a keyspace's accounts as a scan across shards does. then may be nil.

@@ -1,10 +1,8 @@
 package cluster
 
 import (
-	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
@@ -15,19 +13,6 @@ func TestChangesWaitForRoom(t *testing.T) {
 	}
 	run(t, "room", 327, nil) // a group that has just taken four moves replaces a lost member
 	run(t, "room", 717, nil) // a disk seems far larger for a moment, while a slightly larger size waits to be declared
-}
-
-// The planner of protocol 7 does not size its copies, which shows that the scenario can fail.
-func TestUnsizedCopiesFillDisks(t *testing.T) {
-	testenv.FullTier(t)
-	for seed := range uint64(20) {
-		r := play(func(w *world) { w.cramp(protocol.SizedCopies.Since() - 1).changeAtRandom() }, seed, nil)
-		if strings.Contains(r.Violation, "copies have filled") {
-			t.Logf("seed %d violates %s", seed, r.Violation)
-			return
-		}
-	}
-	t.Error("no seed fills a disk")
 }
 
 // The usual pause between reports would let the planner size a copy by a fraction of its data.

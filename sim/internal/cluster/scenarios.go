@@ -80,7 +80,6 @@ var scenarios = map[string]func(*world){
 	"farthest-groups": farthestGroups,
 	"vanished-key":    vanishedKey,
 	"light-reads":     lightReads,
-	"mixed-versions":  mixedVersions,
 
 	"restores":         withVariation(withHostileClient(restores)),
 	"abandoned-upload": abandonedUpload,
@@ -128,7 +127,7 @@ var scenarios = map[string]func(*world){
 	"scarce-moves":  withScarcity(withHostileClient(moves)),
 	"scarce-copies": scarceCopy,
 
-	"upgrade":           upgradeAfterReplacement,
+	"old-genesis":       oldGenesis,
 	"proposals":         proposals,
 	"stalled-store":     stalledStore,
 	"lost-directory":    lostDirectory,
@@ -170,19 +169,11 @@ var scenarios = map[string]func(*world){
 	"leased-return":    leasedReturn,
 	"unreported-open":  unreportedOpen,
 	"false-statements": falseStatements,
-	"clock-jump":       func(w *world) { w.clockJump(1, moveSteps) },
 }
 
 // overlapping has two groups on five nodes, and a spare node. Group 1 owns the first keyspace.
 func overlapping(settings ...string) setup {
 	return setup{nodes: 6, groups: [][]int{firstFour, {1, 2, 3, 4}}, keyspaces: 2, settings: append([]string{"probe-interval", "1h"}, settings...)}
-}
-
-func upgradeAfterReplacement(w *world) {
-	w.found(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 1, legacy: true})
-	w.user(w.truth.spaces[0]).run(mixed, 10, 100)
-	w.replaceDirectly(2)
-	w.upgrade(1)
 }
 
 func proposals(w *world) {

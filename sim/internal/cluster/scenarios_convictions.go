@@ -25,20 +25,22 @@ type prosecution struct {
 	table *table // nil unless a shard splits
 }
 
-// convictions runs one or two plots under random faults. Keyspaces move or a shard splits meanwhile, and
-// some clusters are upgraded only after the first lie.
+// convictions runs one or two plots under random faults. Keyspaces move or a shard splits meanwhile.
 func convictions(w *world) {
 	s := setup{nodes: 6 + w.random.IntN(3), groups: [][]int{firstFour, w.random.Perm(5)[:4], w.random.Perm(6)[:4]}, keyspaces: 2, skew: pick[millis](w, 0, 50),
 		settings: []string{"probe-interval", "500ms", "evict-after", "1h"}}
-	splits, upgrades := w.oneIn(4), w.oneIn(5)
+	splits, old := w.oneIn(4), w.oneIn(5)
 	if splits {
 		s = withTable(s, "move-page-bytes", "2KiB")
 	}
-	if upgrades {
+	if old {
 		s.version = protocol.V5
 	}
 	w.removesLiars = true
-	w.found(s)
+	if w.found(s); old {
+		w.upgradeCalmly(protocol.Newest)
+		w.configure(directory.RemoveLiarsName, "on") // an upgrade leaves it off
+	}
 	w.truth.verdicts.strict = true
 	t := &prosecution{world: w}
 	if splits {
@@ -51,9 +53,6 @@ func convictions(w *world) {
 		w.user(t.space).run(mixed, 20, 500)
 	}
 	w.startFaults(convictionSteps)
-	if upgrades {
-		t.liesBeforeUpgrade()
-	}
 	plots[w.seed/uint64(len(convictionSteps))%uint64(len(plots))](t)
 	if w.oneIn(6) {
 		pick(w, plots[:5]...)(t)
@@ -386,22 +385,5 @@ func (t *prosecution) outlastsRecovery() {
 	t.Coverage["groups rebuilt beside a conviction"]++
 	t.configure(directory.RemoveLiarsName, "on")
 	t.faults.active = true
-	t.conclude(x.node)
-}
-
-// liesBeforeUpgrade: a proof waits for protocol 6, and takes no seat until the operators turn the setting on.
-func (t *prosecution) liesBeforeUpgrade() {
-	x := t.turn(t.pickLiar(), pick(t.world, "", lapse), twoCheckpoints)
-	t.sleep(second / 4)
-	t.startUpgrade()
-	t.await("a conviction, or the liar's halt", func() bool { return x.convicted() || x.gone })
-	if t.awaitUpgrade(); x.escaped() { // it halted without consenting to the upgrade, so the operators have replaced it
-		t.configure(directory.RemoveLiarsName, "on")
-		return
-	}
-	t.awaitConviction(x)
-	t.sleep(second / 2)
-	t.Coverage["lies before an upgrade"]++
-	t.configure(directory.RemoveLiarsName, "on")
 	t.conclude(x.node)
 }

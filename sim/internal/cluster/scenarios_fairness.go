@@ -4,9 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/wire"
-	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
@@ -100,14 +98,12 @@ func movedFence(w *world) {
 	w.require(w.Coverage["parts that met a moved fence"] > 0, "setup: the part has not met its fence")
 }
 
-// hotAccount: every update of one account commits, also those of a client that cannot queue.
+// hotAccount: every update of one account commits.
 func hotAccount(w *world) {
 	b, _ := w.openBank(false)
 	for i := range 4 {
-		t, attempts := b.newTeller(), 4
-		if i == 0 {
-			t.released, attempts = true, 30
-		}
+		const attempts = 4
+		t := b.newTeller()
 		t.run(4, 0, func(then func()) {
 			t.update(b.accounts[0], b.accounts[2+i], attempts, func(done bool) {
 				w.require(done, "I9: an update of a hot account has failed %d times", attempts)
@@ -130,7 +126,7 @@ func silentGroup(w *world) {
 	w.sleep(twophase.Window + silenceBound)
 	t.mustCommit(b.transfer(b.accounts[1], b.accounts[5]))
 	p := t.between(1, 3, second).parts[0]
-	w.require(t.call(p.k, p.request()).Code == kv.CodeConflict, "I9: a released client's part that needs a lost group is no conflict")
+	w.require(t.call(p.k, p.request()).Code == kv.CodeConflict, "I9: a part without a ticket that needs a lost group is no conflict")
 	p.tx.ticket = t.ticket()
 	reply := t.call(p.k, p.request()).Reply
 	w.require(reply == kv.RefusalReply{Silent: string(lost.name)}, "I9: a part that needs a lost group gets %+v", reply)
@@ -193,47 +189,6 @@ func lightReads(w *world) {
 	t.newQuery(b.accounts[0], b.accounts[2]).round(0, nil)
 	t.scan(b.accounts[2].home, nil)
 	w.sleep(second)
-	b.audit()
-}
-
-// mixedVersions: a lock outlasts the upgrade from protocol 3, and waiters then urge transactions
-// of which one group still runs that version.
-func mixedVersions(w *world) {
-	s := apart()
-	s.keyspaces, s.version = bankKeyspaces, protocol.V3
-	w.found(s)
-	b := w.newBank(nil)
-	t := b.tellers[0]
-	upgraded := func(id uint64) bool {
-		return protocol.Has(w.truth.ledger(id).state().Policy.Protocol, protocol.FairLocks)
-	}
-	older := t.abandon(b.transfer(b.accounts[1], b.accounts[5]), 1)
-	w.net.drop = func(from, to *node, f *wire.Frame) bool {
-		lost := upgraded(0) && carries(f, &control.DirectoryPage{}) && to.id/4 == 2
-		if lost {
-			w.net.reconnect(from, to)
-		}
-		return lost
-	}
-	w.startUpgrade()
-	w.await("the upgrade of group 1", func() bool { return upgraded(1) })
-	t.scan(b.accounts[1].home, nil)
-	t.later(second, func() { t.offer(older) })
-	for _, order := range [][]int{{0, 2, 4}, {2, 0, 4}} {
-		for missing := range order {
-			tx := b.transfer(b.accounts[order[0]], b.accounts[order[1]])
-			b.credit(tx, b.accounts[order[2]], 0)
-			slow := b.newTeller()
-			late := slow.abandon(tx, missing)
-			for _, i := range order {
-				t.touch(b.accounts[i], nil)
-			}
-			w.sleep(waitBound)
-			slow.offer(late)
-			w.await("the transaction to end", func() bool { return b.idle() && !b.open() })
-		}
-	}
-	w.require(!upgraded(2), "setup: group 2 has been upgraded")
 	b.audit()
 }
 

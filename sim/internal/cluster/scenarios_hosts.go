@@ -5,15 +5,14 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // hostCount is one more than groups of four need.
 const hostCount = 5
 
 // hostCoverage is what a campaign of sharedHosts must reach.
-var hostCoverage = []string{"crowded groups spread", "hosts that lie", "hosts evicted", "drains during an eviction", "new hosts refused", "new hosts not stated",
-	"upgrades to the rule on hosts", "unscripted liars", "partitions", "full disks"}
+var hostCoverage = []string{"crowded groups spread", "hosts that lie", "hosts evicted", "drains during an eviction", "new hosts refused",
+	"unscripted liars", "partitions", "full disks"}
 
 // sharedHosts has six to eight nodes on five hosts. A member of group 0 keeps asking for another host. In some runs the groups
 // start crowded, and must spread. Then one host, whose nodes may lie, is lost while another node is drained, and returns.
@@ -25,16 +24,7 @@ func sharedHosts(w *world) {
 	c := w.user(w.truth.spaces[0])
 	c.do(increment, longRow)
 	w.askForAnotherHost(w.nodes[pick(w, firstFour...)])
-	if !protocol.Has(w.version, protocol.HostDomains) {
-		w.await("the request for another host", func() bool { return len(w.truth.ledger(0).rotations()) > 0 })
-		w.sleep(second)
-		w.Coverage["new hosts not stated"]++
-		w.startUpgrade()
-		w.awaitUpgrade()
-		w.Coverage["upgrades to the rule on hosts"]++
-	} else {
-		w.Coverage["new hosts refused"]++
-	}
+	w.Coverage["new hosts refused"]++
 	w.startFaults([]string{"epoch closed", "epoch entered", "state installed"})
 	if crowded {
 		w.configure("rebalance", "on")
@@ -48,8 +38,9 @@ func sharedHosts(w *world) {
 
 // foundOnHosts starts two groups. Unless they are to be crowded, each has its members on different hosts.
 func (w *world) foundOnHosts(crowded bool) {
-	s := setup{nodes: 6 + w.random.IntN(3), keyspaces: 1, version: pick(w, protocol.V7, 0, 0, 0),
+	s := setup{nodes: 6 + w.random.IntN(3), keyspaces: 1,
 		settings: []string{"probe-interval", "1h", "evict-after", "5s", "move-page-bytes", "8KiB"}}
+	w.skipDraw(4)
 	if crowded {
 		s.nodes = 6
 	}

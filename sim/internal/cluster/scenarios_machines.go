@@ -28,8 +28,7 @@ func machines(w *world) {
 		s.version = protocol.V5
 	}
 	if w.found(withTally(s, from)); s.version != 0 {
-		w.startUpgrade()
-		w.awaitUpgrade()
+		w.upgradeCalmly(protocol.Newest)
 	}
 	if w.unscripted || w.oneIn(2) {
 		w.corrupt(w.random.IntN(s.nodes))

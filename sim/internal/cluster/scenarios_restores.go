@@ -34,7 +34,7 @@ func restores(w *world) {
 		r.newTeller().provokeFence(pick(w, r.accounts...))
 	}
 	for _, t := range []*teller{r.newTeller(), r.newTeller()} {
-		t.released = w.oneIn(3)
+		w.skipDraw(3)
 		t.run(8, pick[millis](w, 10, 100), t.step)
 	}
 	if w.oneIn(2) {

@@ -27,12 +27,12 @@ type cramped struct {
 
 // changesOnSmallDisks drains and removes nodes, resizes groups and moves keyspaces, while clients write. No disk
 // may fill. A change must finish or say which disks are too small, and must finish once they have grown by that much.
-func changesOnSmallDisks(w *world) { w.cramp(0).changeAtRandom() }
+func changesOnSmallDisks(w *world) { w.cramp().changeAtRandom() }
 
-// cramp founds the cluster with a version of the protocol, or with 0 the newest.
-func (w *world) cramp(version int) *cramped {
+// cramp founds the cluster and fills its keyspaces.
+func (w *world) cramp() *cramped {
 	t, s := &cramped{world: w}, twoSets()
-	t.mayLose, s.version, s.keyspaces = w.oneIn(4), version, len(s.groups)
+	t.mayLose, s.keyspaces = w.oneIn(4), len(s.groups)
 	if t.mayLose {
 		s.settings = append(s.settings, "probe-interval", "10s")
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
@@ -41,7 +40,7 @@ func transactions(w *world) {
 		w.Coverage["slow links"]++
 	}
 	if change == "version applied" {
-		s.version = protocol.V3
+		s.version = previousVersion
 	}
 	w.hostile.left = hostileSteps / 4
 	w.found(s)
@@ -57,7 +56,7 @@ func transactions(w *world) {
 	w.startFaults(transactionSteps)
 	w.net.drop = b.meddle(pick(w, 5, 20, 100))
 	other := b.newTeller()
-	other.released = w.oneIn(2)
+	w.skipDraw(2)
 	for _, x := range []*teller{b.tellers[0], other} {
 		x.run(4, pick[millis](w, 10, 100), x.step)
 	}

@@ -31,7 +31,7 @@ func (w *world) newTable(id uint64, roots int, key []byte) *table {
 	x := &shardTree{w: w}
 	for owned := false; !owned; {
 		x.header.Table = shard.Table{Home: fmt.Sprint("k/tables/t", w.random.IntN(1000), "/"), ID: fmt.Sprintf("abcdefghij%c%c", 'a'+w.random.IntN(26), 'a'+w.random.IntN(26)), Roots: roots}
-		x.header.Ordered = protocol.Has(w.version, protocol.OrderedShards) && x.header.ID[shard.IDLength-1]%2 == 0
+		x.header.Ordered = protocol.Has(w.truth.dir.Protocol(), protocol.OrderedShards) && x.header.ID[shard.IDLength-1]%2 == 0
 		x.header.Root = x.header.Locate(key).Root
 		owned = w.truth.dir.Owner([]byte(x.header.RootNames()[x.header.Root])).ID == id
 	}

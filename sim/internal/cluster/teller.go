@@ -22,7 +22,6 @@ type teller struct {
 	*bank
 	signer   auth.Signer
 	offset   millis // of its clock
-	released bool   // it sends only the operations of protocol 3
 	sessions []*client
 	open     int            // operations, and steps that are scheduled
 	signed   []*transaction // oldest first
@@ -215,9 +214,6 @@ func (t *teller) learnCommit(tx *transaction, then bool) {
 	outcome, name := branch(then)
 	t.narrow(tx, outcome, "its client was told of %s", name)
 	t.history.end(tx.event)
-	if t.released {
-		t.w.Coverage["commits of released clients"]++
-	}
 }
 
 // cancel believes the coordinator's answer. then may be nil.
@@ -344,7 +340,7 @@ func (t *teller) step(then func()) {
 	case 8:
 		t.contend(then)
 	case 9:
-		t.report(t.locate(a), then)
+		t.scan(t.locate(a), then)
 	default:
 		t.pay(then)
 	}

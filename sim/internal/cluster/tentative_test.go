@@ -6,7 +6,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -173,11 +172,5 @@ func TestTentativeCosts(t *testing.T) {
 		w.sleep(200)
 		extra := w.Coverage["tentative results computed"] - before
 		w.require(extra == 0, "%d operations ran twice", extra)
-	})
-	playTentative(t, "protocol 3", func(w *world) {
-		s := apart()
-		s.version = protocol.V3
-		tentative, final := w.writer(s).countReplies(5)
-		w.require(tentative == 0 && final == 20, "5 writes got %d tentative and %d final replies", tentative, final)
 	})
 }

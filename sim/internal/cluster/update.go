@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -13,14 +12,8 @@ const (
 	queuePolls = 30  // after which an update prepares without its turn
 )
 
-// ticket returns one for a new transaction, or 0 if the teller or the cluster does not know the queue.
-// During an upgrade, some groups may not know it yet.
-func (t *teller) ticket() uint64 {
-	if t.released || !protocol.Has(t.w.truth.dir.Protocol(), protocol.FairLocks) {
-		return 0
-	}
-	return t.w.random.Uint64() | 1
-}
+// ticket returns one for a new transaction.
+func (t *teller) ticket() uint64 { return t.w.random.Uint64() | 1 }
 
 // update is a transfer that is tried until it commits, as by Update of package client. Its parts
 // must hold, and after a refusal it waits for its turn in each keyspace.

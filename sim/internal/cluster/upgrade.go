@@ -10,11 +10,14 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // upgradeSteps are the steps at which the upgrades campaign crashes nodes.
 var upgradeSteps = []string{"upgrade started", "data marked", "support recorded", "version activated", "version applied"}
+
+// previousVersion is the one from which the scenarios upgrade under faults. They test the steps of an
+// upgrade, and nothing that this version does differently.
+const previousVersion = protocol.Newest - 1
 
 // newestBuild is what every simulated node that is not outdated can be upgraded to.
 var newestBuild = upgradeTo(protocol.Newest)
@@ -58,20 +61,16 @@ func (b *build) mark(u protocol.Upgrade) {
 	b.marked, b.markedMachine = max(b.marked, u.Version), max(b.markedMachine, u.Machine)
 }
 
-// upgrades takes several groups from protocol 2, 3 or 4 to the newest while keyspaces move, nodes
-// join and some nodes get the new release late. Some clusters have been upgraded before.
+// upgrades takes several groups to the newest version while keyspaces move, nodes join and some nodes get the
+// new release late. The genesis is of protocol 2, 3 or 4, so new groups start at that version.
 func upgrades(w *world) {
 	s := setup{nodes: 6 + w.random.IntN(3), groups: [][]int{firstFour}, keyspaces: 2, version: pick(w, protocol.V2, protocol.V2, protocol.V3, protocol.V4), skew: pick[millis](w, 0, 50, 400)}
 	for range 1 + w.random.IntN(2) {
 		s.groups = append(s.groups, w.random.Perm(s.nodes)[:4])
 	}
 	w.found(s)
-	if !protocol.Has(s.version, protocol.ProposedUpgrades) && w.oneIn(2) {
-		w.startUpgradeTo(protocol.V3)
-		w.awaitVersion(protocol.V3)
-		w.Coverage["second upgrades"]++
-	}
-	w.Coverage[fmt.Sprint("upgrades from ", w.truth.dir.Protocol())]++
+	w.upgradeCalmly(previousVersion)
+	w.Coverage[fmt.Sprint("founded at ", s.version)]++
 	if w.unscripted || w.oneIn(2) {
 		w.corrupt(w.random.IntN(s.nodes))
 	}
@@ -101,6 +100,37 @@ func upgrades(w *world) {
 	}
 	w.awaitUpgrade()
 	w.settle()
+}
+
+// oldGenesis: in a cluster that was founded at protocol 2, a new group starts at that version. It must reach
+// the cluster's, take a keyspace, replace a member by one that knows only the genesis, and restart.
+func oldGenesis(w *world) {
+	s := overlapping()
+	s.version = protocol.V2
+	w.found(s)
+	w.upgradeCalmly(protocol.Newest)
+	k := w.truth.spaces[0]
+	c := w.user(k)
+	c.do(increment, longRow, leasing)
+	w.startFaults([]string{"group created", "version applied", "epoch entered", "state installed"})
+	c.run(mixed, 20, 200)
+	w.act(&directory.CreateGroup{Nodes: []int{2, 3, 4, 5}})
+	w.settle()
+	w.move(k, 2)
+	w.settle()
+	w.wipe(5)
+	w.settle()
+	w.hold(2, 3, 4, 5)
+	w.release()
+	w.user(k).do(increment, readAll)
+	version := w.truth.ledger(2).state().Policy.Protocol
+	w.require(k.owner.id == 2 && version == protocol.Newest, "upgrade: the keyspace is in group %d, and the new group at version %d", k.owner.id, version)
+}
+
+// upgradeCalmly gives a cluster that has just been founded the past of one with an old genesis.
+func (w *world) upgradeCalmly(version int) {
+	w.startUpgradeTo(version)
+	w.awaitVersion(version)
 }
 
 // replaceFounder hands the cluster to two other operators, who must sign together.
@@ -190,13 +220,6 @@ func (t *truth) checkUpgrade(n *node, old *directory.Snapshot) {
 			}
 		}
 		w.reach("version activated", n, 0)
-	}
-}
-
-// checkKind requires that a correct node sends no frame that a member with an older release calls malformed.
-func (t *truth) checkKind(n *node, f *wire.Frame) {
-	if message.Kind(f.Kind) == message.KindHave {
-		t.w.require(protocol.Has(t.dir.Protocol(), protocol.FlowControl), "upgrade: node %d announced a request under protocol %d", n.id, t.dir.Protocol())
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-// atProtocol2 founds two groups on nodes 0 to 7, with a keyspace each and a spare node.
-func (w *world) atProtocol2() { w.atProtocol(protocol.V2) }
+// beforeUpgrade founds two groups on nodes 0 to 7, with a keyspace each and a spare node.
+func (w *world) beforeUpgrade() { w.atProtocol(previousVersion) }
 
 func (w *world) atProtocol(version int) {
 	w.found(setup{nodes: 9, groups: [][]int{firstFour, {4, 5, 6, 7}}, keyspaces: 2, version: version})
@@ -29,7 +29,7 @@ func (w *world) upgradeProposal() *directory.Proposal {
 
 func TestUpgradeFollowsTheOperatorsInForce(t *testing.T) {
 	runScript(t, func(w *world) {
-		w.atProtocol2()
+		w.beforeUpgrade()
 		w.replaceFounder()
 		for name, signers := range map[string][]int{"the removed founder": {2}, "one operator": {0}, "an operator and the founder": {0, 2}} {
 			p := w.upgradeProposal()
@@ -53,10 +53,10 @@ func TestUpgradeFollowsTheOperatorsInForce(t *testing.T) {
 	})
 }
 
-// Builds of protocol 2 call all of these malformed, and so must this one.
-func TestOperationsOfProtocol3AreMalformedBeforeTheUpgrade(t *testing.T) {
+// A build that lacks the version calls all of these malformed, and so must this one.
+func TestInvalidEnableIsMalformed(t *testing.T) {
 	runScript(t, func(w *world) {
-		w.atProtocol2()
+		w.beforeUpgrade()
 		edited := func(edit func(*control.Enable)) control.Op {
 			x := w.consented(w.upgradeProposal())
 			edit(x)
@@ -73,8 +73,6 @@ func TestOperationsOfProtocol3AreMalformedBeforeTheUpgrade(t *testing.T) {
 			}),
 			at(protocol.V2),
 			at(protocol.Newest + 1),
-			&control.Submit{Proposal: *w.upgradeProposal()},
-			&control.ListEvents{EventQuery: directory.EventQuery{Limit: 1}},
 		} {
 			last := w.truth.dir.Head.LastCommand
 			refusal := w.refusalOf(op)
@@ -83,14 +81,13 @@ func TestOperationsOfProtocol3AreMalformedBeforeTheUpgrade(t *testing.T) {
 	})
 }
 
-// The cluster has reached protocol 3 or 4 by its genesis or by an upgrade. A build of that version calls
+// The cluster has reached its version by its genesis or by an upgrade. A build of that version calls
 // an Enable of the next malformed, and what it has declared before does not cover the next.
 func TestUpgradeWaitsForTheBuildsOfTheVersionInForce(t *testing.T) {
-	for _, c := range []struct{ founded, reached int }{{protocol.V2, protocol.V3}, {protocol.V3, protocol.V3}, {protocol.V3, protocol.V4}, {protocol.V4, protocol.V4}} {
+	for _, founded := range []int{protocol.V2, previousVersion} {
 		runScript(t, func(w *world) {
-			if w.atProtocol(c.founded); c.founded < c.reached {
-				w.startUpgradeTo(c.reached)
-				w.awaitVersion(c.reached)
+			if w.atProtocol(founded); founded < previousVersion {
+				w.upgradeCalmly(previousVersion)
 			}
 			partial := w.consented(w.upgradeProposal())
 			partial.Consents[3] = partial.Consents[2]
@@ -99,7 +96,7 @@ func TestUpgradeWaitsForTheBuildsOfTheVersionInForce(t *testing.T) {
 			w.startUpgrade()
 			w.sleep(10 * second)
 			dir := w.truth.dir
-			w.require(dir.Protocol() == c.reached && slices.Equal(dir.UpgradeBlockers(), []int{7}), "the upgrade waits for nodes %v", dir.UpgradeBlockers())
+			w.require(dir.Protocol() == previousVersion && slices.Equal(dir.UpgradeBlockers(), []int{7}), "the upgrade waits for nodes %v", dir.UpgradeBlockers())
 			w.nodes[7].outdated = false
 			w.awaitUpgrade()
 		})
@@ -108,7 +105,7 @@ func TestUpgradeWaitsForTheBuildsOfTheVersionInForce(t *testing.T) {
 
 func TestUpgradeWaitsForAChangeOfGroup0(t *testing.T) {
 	runScript(t, func(w *world) {
-		w.atProtocol2()
+		w.beforeUpgrade()
 		w.hold(8)
 		w.act(&directory.SetMembers{Group: 0, Nodes: []int{0, 1, 2, 8}})
 		refusal := w.refusalOf(w.consented(w.upgradeProposal()))
@@ -123,7 +120,7 @@ func TestUpgradeWaitsForAChangeOfGroup0(t *testing.T) {
 func TestOutdatedNodesDelayTheUpgradeAndGetNoSeats(t *testing.T) {
 	testenv.FullTier(t)
 	runScript(t, func(w *world) {
-		w.atProtocol2()
+		w.beforeUpgrade()
 		member, spare := w.nodes[7], w.nodes[8]
 		member.outdated, spare.outdated = true, true
 		w.startUpgrade()
@@ -153,7 +150,7 @@ func TestOutdatedNodesDelayTheUpgradeAndGetNoSeats(t *testing.T) {
 // A node that cannot write its FORMAT file must not claim support, and does so once it can.
 func TestUpgradeFinishesAfterFullDisks(t *testing.T) {
 	runScript(t, func(w *world) {
-		w.atProtocol2()
+		w.beforeUpgrade()
 		for _, n := range w.nodes[4:] {
 			n.setFull(true)
 		}
@@ -170,7 +167,7 @@ func TestUpgradeFinishesAfterFullDisks(t *testing.T) {
 // The support of a replaced node says nothing about its successor, nor the reverse.
 func TestSupportBelongsToAKey(t *testing.T) {
 	runScript(t, func(w *world) {
-		w.atProtocol2()
+		w.beforeUpgrade()
 		w.nodes[7].outdated = true
 		w.startUpgrade()
 		w.await("node 6 to be recorded", func() bool { return w.truth.dir.Supports(w.truth.dir.Nodes[6]) })
@@ -185,7 +182,7 @@ func TestSupportBelongsToAKey(t *testing.T) {
 
 func TestOnlyANodeItselfDeclaresSupport(t *testing.T) {
 	runScript(t, func(w *world) {
-		w.atProtocol2()
+		w.beforeUpgrade()
 		former := w.nodes[8].key
 		w.wipe(8)
 		w.nodes[7].outdated, w.nodes[8].outdated = true, true

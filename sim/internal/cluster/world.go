@@ -77,7 +77,7 @@ type world struct {
 
 	exactDisks bool // nodes declare the true sizes of their disks, and no correct one may fill
 
-	oldTools bool // the operators wait for the directory to show that groups have a policy
+	oldTools bool // proposals are not Quiet, and some clients accept no tentative replies; nodes must execute both
 
 	// intent, if it returns a plan, takes the place of the planner.
 	intent func(*directory.Snapshot) directory.Plan
@@ -157,7 +157,10 @@ func (w *world) dump() {
 	}
 }
 
-func (w *world) oneIn(n int) bool             { return w.random.IntN(n) == 0 }
+func (w *world) oneIn(n int) bool { return w.random.IntN(n) == 0 }
+
+// skipDraw discards a choice among n, so that the seeds that tests and mutants name keep their runs.
+func (w *world) skipDraw(n int)               { w.random.IntN(n) }
 func (w *world) between(lo, hi millis) millis { return lo + w.random.Int64N(hi-lo+1) }
 func pick[T any](w *world, from ...T) T       { return from[w.random.IntN(len(from))] }
 

@@ -215,10 +215,8 @@ func (h *host) submit(keyspace uint32, op []byte, deadline time.Duration, then f
 		}
 		s = &hostSession{Client: session.NewClient(h.w.cfg, params, idealsig.Signer{Key: h.key}, fmt.Append(nil, "k", keyspace), sessionID(h.id, keyspace))}
 		s.ShareTiming(&h.timing)
-		if !h.Released {
-			s.RepeatOnLoss()
-		}
-		if !h.Released && keyspace != leaseKeyspace {
+		s.RepeatOnLoss()
+		if keyspace != leaseKeyspace {
 			s.ShareWindow(&h.window)
 		}
 		h.sessions[keyspace] = s

@@ -89,9 +89,7 @@ func (l *link) ended(c *connection, turnedAway bool) {
 		return
 	}
 	var held time.Duration
-	if l.up && l.host.Released { // it starts its back-off anew, and never counts as returning
-		l.redial = admission.Redial{Beat: l.host.beat}
-	} else if l.up {
+	if l.up {
 		held = w.now - l.began
 	}
 	l.current, l.up, l.turnedAway = nil, false, turnedAway

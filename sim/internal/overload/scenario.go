@@ -24,7 +24,6 @@ type Fleet struct {
 	Hosts          int
 	Keys, Networks int // which the hosts share; 0 is one for each
 	StartAt        time.Duration
-	Released       bool // their client is that of v0.6
 	Operator       bool // their key is protected
 	AmongFirst     bool // they have the keys and networks of the first fleet
 
