@@ -15,7 +15,6 @@ package node
 
 import (
 	"cmp"
-	"fmt"
 	"log/slog"
 	"path/filepath"
 	"slices"
@@ -26,10 +25,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/storage"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 )
-
-// dirAccusations holds one file for each accused node.
-const dirAccusations = "accusations"
 
 // A proof of up to smallProof bytes is always kept. Larger ones share largeProofs bytes, so that
 // all accusations fit into one frame. An accusation is kept even if its proof is not.
@@ -46,18 +43,16 @@ type accusations struct {
 	full  bool // the limit was logged
 }
 
-func accusationFile(node int) string { return fmt.Sprintf("node-%d", node) }
-
 // openAccusations reads the files, and removes the invalid ones. It does not fail, because a
 // node must start without them.
 func openAccusations(fsys storage.FS, dir string, s *directory.Snapshot, log *slog.Logger) *accusations {
 	k := &accusations{log: log}
-	files, err := storage.OpenFiles(fsys, filepath.Join(dir, dirAccusations))
+	files, err := storage.OpenFiles(fsys, filepath.Join(dir, datadir.AccusationsDir))
 	if err == nil {
 		f := newFiler(files, log)
 		err = files.Each(2*message.MaxEvidence, func(name string, data []byte) {
 			var a control.Accusation
-			if codec.Decode(data, &a) != nil || accusationFile(a.Node) != name || !k.insert(&a) {
+			if codec.Decode(data, &a) != nil || datadir.AccusationFile(a.Node) != name || !k.insert(&a) {
 				log.Warn("removed an invalid accusation file", "file", name)
 				f.remove(name)
 			}
@@ -110,7 +105,7 @@ func (k *accusations) add(s *directory.Copy, n *directory.Node, key auth.PublicK
 	a := control.Accusation{Node: n.ID, Group: e.Frames[0].Group, Epoch: e.Frames[0].Epoch, Seat: e.Culprit, Charge: e.Charge, ID: e.ID(), Late: late,
 		Time: wallMillis, Proof: e.Encode(), Version: s.Version, Key: n.Key, Renewals: n.Renewals}
 	if k.insert(&a) {
-		k.submit(filing{name: accusationFile(a.Node), data: codec.Encode(&a)})
+		k.submit(filing{name: datadir.AccusationFile(a.Node), data: codec.Encode(&a)})
 	} else if !k.full {
 		k.full = true
 		k.log.Warn("too many nodes are accused to keep another; replace or remove them", "limit", control.MaxAccusations, "node", n.ID)
@@ -122,12 +117,12 @@ func (k *accusations) follow(s *directory.Snapshot) {
 	var kept []control.Accusation
 	for _, a := range k.list {
 		if a.Ended(s) {
-			k.submit(filing{remove: []string{accusationFile(a.Node)}})
+			k.submit(filing{remove: []string{datadir.AccusationFile(a.Node)}})
 			continue
 		}
 		if n := s.Node(a.Node); n != nil && s.Version > a.Version && (n.Key != a.Key || n.Renewals != a.Renewals) {
 			a.Version, a.Key, a.Renewals = s.Version, n.Key, n.Renewals
-			k.submit(filing{name: accusationFile(a.Node), data: codec.Encode(&a)})
+			k.submit(filing{name: datadir.AccusationFile(a.Node), data: codec.Encode(&a)})
 		}
 		kept = append(kept, a)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/storage"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 )
 
 // withNode returns a directory in which only node 2 has a row of interest.
@@ -203,8 +204,8 @@ func TestAccusationsAreBounded(t *testing.T) {
 	if _, err := wire.Decode(control.Packet{Body: all}.Frame(wire.Digest{}).Raw()); err != nil {
 		t.Errorf("they do not fit into a frame: %v", err)
 	}
-	files, err := storage.OpenFiles(c.fsys, filepath.Join("node-0", dirAccusations))
-	if err != nil || files.Write(accusationFile(1), []byte("torn")) != nil {
+	files, err := storage.OpenFiles(c.fsys, filepath.Join("node-0", datadir.AccusationsDir))
+	if err != nil || files.Write(datadir.AccusationFile(1), []byte("torn")) != nil {
 		t.Fatal(err)
 	}
 	k = openAccusations(c.fsys, "node-0", s, slog.New(slog.DiscardHandler))
@@ -218,7 +219,7 @@ func TestForeignEntryHidesNoAccusation(t *testing.T) {
 	k := openAccusations(storage.Disk(), dir, s, log)
 	k.add(&directory.Copy{Snapshot: s}, s.Node(2), s.Node(2).Key, &message.Evidence{Charge: message.ChargeBatch, Frames: []*wire.Frame{wire.Encode(wire.Header{}, nil)}}, 1)
 	k.close()
-	if err := os.Mkdir(filepath.Join(dir, dirAccusations, ".snapshot"), 0o700); err != nil {
+	if err := os.Mkdir(filepath.Join(dir, datadir.AccusationsDir, ".snapshot"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	k = openAccusations(storage.Disk(), dir, s, log)

@@ -12,10 +12,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/storage"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 )
-
-// dirEvidence holds one file an item, named by its id.
-const dirEvidence = "evidence"
 
 // filings bounds the items that wait for the disk; what comes above is kept in
 // memory only.
@@ -45,7 +43,7 @@ func newFiler(files *storage.Files, log *slog.Logger) *filer {
 // openFiler opens the folder and returns what is in it and holds, at most what a
 // Book takes. It removes the rest.
 func openFiler(fsys storage.FS, dir string, opener *message.Opener, cfg *message.Config, s *directory.Snapshot, log *slog.Logger) (*filer, []*message.Evidence, error) {
-	files, err := storage.OpenFiles(fsys, filepath.Join(dir, dirEvidence))
+	files, err := storage.OpenFiles(fsys, filepath.Join(dir, datadir.EvidenceDir))
 	if err != nil {
 		return nil, nil, err
 	}

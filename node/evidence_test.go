@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/storage"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/sim"
 )
 
@@ -52,7 +53,7 @@ func TestEvidenceSurvivesRestart(t *testing.T) {
 	})
 	c.stop(0, 1, 2, 3)
 	for _, dir := range c.dirs {
-		torn := filepath.Join(dir, dirEvidence, fileName(wire.Digest{1}))
+		torn := filepath.Join(dir, datadir.EvidenceDir, fileName(wire.Digest{1}))
 		if err := os.WriteFile(torn, []byte("TGE"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +126,7 @@ func TestOnlyWhatHoldsIsRead(t *testing.T) {
 	f.record(message.Junk(3, good.Frames[0]), nil)
 	f.close()
 	c.fsys = c.fsys.Crash()
-	files, err := storage.OpenFiles(c.fsys, filepath.Join("node-0", dirEvidence))
+	files, err := storage.OpenFiles(c.fsys, filepath.Join("node-0", datadir.EvidenceDir))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,6 +27,9 @@ import (
 //	Eligible  []string              // addresses of old hosts that were kept out of group 0, and may now join it
 //	Pardoned  []string              // addresses of convicted hosts that may be nodes of the new cluster
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
+//	Migrate   bool                  // Recover takes a whole cluster, as `tagma migrate` does, and refuses to lose a write
+//	NewOperator bool                // with Migrate, one new key replaces the operators; clients then need the new genesis
+//	Progress  func(step string)     // unless nil, it is told of each step of Recover as it begins
 //	Anchor    *client.TrustAnchor   // unless nil, Restore refuses a backup that was not taken after it
 //	Identities []string             // files with the age keys for an encrypted backup
 //	AcceptEmpty bool                // let Recover give up the keyspaces of which no survivor has a copy
@@ -98,6 +101,7 @@ type Revisions = recovery.Revisions
 //	AccessNotes []string // sentences about the keys that a new cluster leaves out, and those that may return
 //	PlacementNotes []string // sentences about the nodes that it leaves out, and the labels and restrictions that it lacks
 //	TableNotes []string // sentences about what a restore changes in DynamoDB's tables, such as turning off their TTL
+//	MigrationNotes []string // sentences about what else differs after NewCluster.Migrate
 //	FormerAddresses []string // that nodes of the old cluster have had, ascending; set with Created
 //	LostItems   []string // sentences that name items which no store has intact, so that a newer state is lost
 //	LostData    []LostData // what NewCluster.AcceptDamage has given up
@@ -214,6 +218,8 @@ func RestoreContext(ctx context.Context, m machine.Machine, backup string, to Ne
 // fails with ErrWrongMachine if m did not write them; see WriteBackup for a nil m.
 // Unless it makes a rehearsal, it dials the old addresses and fails while an old node answers.
 // Check Complete on the result: acknowledged writes may be lost.
+//
+// With NewCluster.Migrate it does what `tagma migrate` does, for a cluster whose protocol version nodes no longer serve.
 func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, error) {
 	return RecoverContext(context.Background(), m, survivors, to)
 }

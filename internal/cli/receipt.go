@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -30,7 +31,9 @@ func (a *app) receiptCmd() *cobra.Command {
 		Short: "Check a receipt offline and print what it proves",
 		Long: `Verify checks a file from tagma get --verified --receipt against the cluster's genesis.
 It needs no key and no network, and works after the cluster's members have changed.
-Get the genesis from a source that you trust. The exit code is 4 if the receipt is invalid.
+A receipt from before a migration or a recovery is checked against the earlier genesis
+in the directory predecessors beside it. Get the genesis from a source that you trust.
+The exit code is 4 if the receipt is invalid.
 
 The keys of any earlier membership can forge a receipt, and a warning says if one of them
 tolerated fewer faults. With --anchor, such keys and former owners prove nothing. If the
@@ -100,16 +103,21 @@ func (a *app) writeAnchor(ctx context.Context, conn *admin.Conn, path string) er
 	}{1, path, anchor}, "wrote %s: directory version %d, epoch %d of group 0", path, s.Version, members.Epoch)
 }
 
-// receiptOptions reads what the verifier knows besides the genesis.
-func (a *app) receiptOptions(g *client.Genesis, genesis, anchor string) (o client.ReceiptOptions, err error) {
-	if o.Epochs, err = files.ReadEpochs(filepath.Dir(genesis), g); err != nil { // its mode is stricter than the genesis's
-		_ = printLine(a.err, "warning: the receipt is not compared with the history beside the genesis: %v", err) // there is nowhere to report a failure
+// earlierIssuer returns the genesis that a receipt names, with its path, if that is a predecessor whose files are beside
+// the given one. Otherwise it returns nil. Each genesis names its predecessor by digest, so those files need no trust.
+// An anchor, which may be nil, rules out every cluster but its own.
+func earlierIssuer(receipt []byte, g *client.Genesis, path string, anchor *client.TrustAnchor) (*client.Genesis, string) {
+	var named struct{ Cluster string }
+	if json.Unmarshal(receipt, &named) != nil || anchor != nil && anchor.Cluster != named.Cluster { // the check of the receipt says why
+		return nil, ""
 	}
-	if anchor != "" {
-		o.Anchor, err = readAnchor(anchor)
-		return o, err
+	lineage := files.ReadLineage(g, filepath.Dir(path))
+	for _, earlier := range lineage[1:] {
+		if id := earlier.ID(); named.Cluster == hex.EncodeToString(id[:]) && slices.Contains(lineage.Clusters(), id) {
+			return earlier, filepath.Join(files.PredecessorDir(filepath.Dir(path), id), files.GenesisFile)
+		}
 	}
-	return o, nil
+	return nil, ""
 }
 
 func readAnchor(path string) (*client.TrustAnchor, error) {
@@ -155,6 +163,9 @@ func (a *app) verifyReceipt(path, genesis, anchor string) error {
 	}
 	if genesis == "" {
 		dir, err := files.FindClient(a.dir)
+		if operator := filepath.Join(a.dir, "operator"); err != nil && files.Exists(operator, files.GenesisFile) {
+			dir, err = operator, nil // a migration writes no client directory
+		}
 		if err != nil {
 			return advice.Wrap(err, "name the cluster's genesis.json with --genesis", "there is no genesis in %s", a.dir)
 		}
@@ -164,9 +175,18 @@ func (a *app) verifyReceipt(path, genesis, anchor string) error {
 	if err != nil {
 		return err
 	}
-	o, err := a.receiptOptions(g, genesis, anchor)
-	if err != nil {
-		return err
+	var o client.ReceiptOptions
+	if anchor != "" {
+		if o.Anchor, err = readAnchor(anchor); err != nil {
+			return err
+		}
+	}
+	if earlier, at := earlierIssuer(text, g, genesis, o.Anchor); earlier != nil {
+		a.notice("the receipt is from before a migration or a recovery, so it is checked against %s", at)
+		g, genesis = earlier, at
+	}
+	if o.Epochs, err = files.ReadEpochs(filepath.Dir(genesis), g); err != nil { // its mode is stricter than the genesis's
+		_ = printLine(a.err, "warning: the receipt is not compared with the history beside the genesis: %v", err) // there is nowhere to report a failure
 	}
 	var verdict receiptVerdict
 	verdict.Receipt, err = client.VerifyReceiptWith(g, text, o)

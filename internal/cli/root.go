@@ -22,6 +22,7 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -219,7 +220,7 @@ Common flags have an environment variable, such as TAGMA_KEYSPACE for --keyspace
 	addSection(root, "Cluster", a.server(a.demoCmd()), a.planCmd(), a.initCmd(), a.server(a.explainEtcdFlags(a.startCmd())), a.server(a.explainEtcdFlags(a.gatewayCmd())), a.statusCmd(), a.nodeCmd(), a.groupsCmd(), a.keyspaceCmd(), a.moveCmd(), a.upgradeCmd(), a.configCmd(), a.evidenceCmd())
 	addSection(root, "Governance", a.keygenCmd(), a.adoptCmd(), a.proposalCmd(), a.operatorCmd(), a.clientCmd())
 	addSection(root, "Authentication", a.authCmd(), a.userCmd(), a.roleCmd())
-	addSection(root, backupSection, a.loadCmd(), a.dumpCmd(), a.importCmd(), a.snapshotCmd(), a.backupCmd(), a.verifyCmd(), a.revertCmd(), a.restoreCmd(), a.recoverCmd())
+	addSection(root, backupSection, a.loadCmd(), a.dumpCmd(), a.importCmd(), a.snapshotCmd(), a.backupCmd(), a.verifyCmd(), a.revertCmd(), a.restoreCmd(), a.recoverCmd(), recovercmd.MigrateCommand(a.program()))
 	addSection(root, "Diagnosis", a.server(a.consoleCmd()), a.doctorCmd(), a.eventsCmd(), a.debugCmd())
 	addSection(root, "Testing", a.benchCmd(), a.checkCmd(), a.simCmd())
 	root.AddCommand(a.versionCmd())

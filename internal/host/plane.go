@@ -207,6 +207,24 @@ func (p Plane) RaiseMachineVersion(protocolVersion, machineVersion int) error {
 	return p.state.Err()
 }
 
+// RaiseProtocol is like Bump for the protocol version. A state that has it keeps its slot and its root.
+func (p Plane) RaiseProtocol(version int) error {
+	p.exec.RaiseProtocol(version, p.saveSlot)
+	return p.state.Err()
+}
+
+// CancelRestores is like Bump, and empties the keyspaces that Restoring returns.
+func (p Plane) CancelRestores() error {
+	p.exec.CancelRestores(p.saveSlot)
+	return p.state.Err()
+}
+
+// ReplaceOperators is like Bump, and lets one new operator approve a cluster that starts from the state.
+func (p Plane) ReplaceOperators(o directory.Operator) error {
+	p.exec.ReplaceOperators(o, p.saveSlot)
+	return p.state.Err()
+}
+
 // EditKeyspaces is like Bump for another change of the machine's rows. If edit writes nothing,
 // the state keeps its slot and its root.
 func (p Plane) EditKeyspaces(edit func(machine.Rows)) error {

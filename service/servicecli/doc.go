@@ -3,7 +3,7 @@
 //	func main() { servicecli.Main(queue.New()) }
 //
 // The program has the commands of tagma, except those of the key-value store: init, start,
-// status, doctor, backup, verify, restore, recover, upgrade, and those for nodes, keyspaces,
+// status, doctor, backup, verify, restore, recover, migrate, upgrade, and those for nodes, keyspaces,
 // clients and operators. Flags, the configuration file, the TAGMA_ variables, metrics, readiness,
 // the memory limit, exit codes and JSON are the same, so the operating manual and the systemd
 // unit apply to it. Help and suggested commands use the name by which it was started.
@@ -22,7 +22,7 @@
 //   - status, doctor, console, events, evidence, upgrade, and the commands for nodes, groups, keyspaces, clients, operators
 //     and settings work. Doctor skips the history check, and the console shows no keys.
 //   - backup of a running cluster, verify, restore --keyspace and recover work, because the nodes run the machine.
-//   - start refuses. So do backup of a stopped node, recover quorum and recover group, unless signed roots confirm the
+//   - start refuses. So do backup of a stopped node, migrate, recover quorum and recover group, unless signed roots confirm the
 //     replay of the log without the machine.
 //   - restore of a whole cluster, and a recover quorum or recover group that may lose writes, refuse a machine.Bumper,
 //     because only its own program can make its versions jump. With --bump-revision 0 they go on, and lost versions, such as

@@ -98,6 +98,16 @@ func (f *Founding) CheckApproval(old *Head) error {
 	return nil
 }
 
+// ReplaceOperators commits a head with one operator, whose signature then passes CheckApproval. It is for
+// an offline state from which a new cluster starts. It does nothing if the store has no directory.
+func (d *Directory) ReplaceOperators(o Operator) {
+	if h := d.Head(); h != nil {
+		h.Operators, h.Threshold = []Operator{o}, 1
+		d.put(HeadRow, h)
+		d.Commit()
+	}
+}
+
 // RetiredKeys returns the keys that a stored directory has retired.
 func RetiredKeys(s machine.Rows) (keys []auth.PublicKey) {
 	for _, r := range Changes(s, 0) {

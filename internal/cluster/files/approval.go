@@ -127,26 +127,21 @@ func (r *Recovered) complete(f *directory.Founding, g *Genesis) (err error) {
 }
 
 // Inherit gives a genesis the threshold, settings, operators and clients of a recovered
-// directory. It records only what differs from the defaults, and so keeps protocol 1, and
-// the clients that know no other, unless the directory needs version 2. A later
-// version comes from the state, so that clients of earlier releases can read the genesis.
+// directory. It records only what differs from the defaults. version is that of the recovered state.
 func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator, clients []directory.Client, version int) error {
-	if version > old.Protocol() && !old.Upgrading() { // a backup copied group 0 before the upgrade began, and another group after it
-		g.Protocol = version
-	}
-	if len(old.Policy.Clients) > directory.MaxPrincipals { // no earlier release can read such a cluster anyway
-		g.Protocol = max(g.Protocol, protocol.ManyClients.Since())
-	}
 	g.Operators, g.Clients, g.Settings, g.Identities = nil, nil, map[string]string{}, map[string]GenesisIdentity{}
 	defaults, err := g.policy()
 	if err != nil {
 		return err
 	}
-	known := defaults.List() // the genesis may be of an earlier protocol, with fewer settings
-	for i, s := range old.Policy.List() {
-		if i < len(known) && s != known[i] {
+	known := defaults.List()
+	for i, s := range old.Policy.List() { // a state of an earlier protocol has only the first ones
+		if s != known[i] {
 			g.Settings[s.Name] = s.Value
 		}
+	}
+	if !protocol.Has(version, protocol.Directory) { // as after an upgrade; a later state has a row that overrides the genesis
+		g.Settings[directory.RemoveLiarsName] = "off"
 	}
 	if old.Head.Threshold > 1 {
 		g.Threshold = old.Head.Threshold
@@ -160,10 +155,6 @@ func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator
 		if g.Clients = append(g.Clients, x.Key.String()); x.Name != numbered("client", i) || x.Rights != directory.FounderRights || len(x.Keyspaces) > 0 {
 			g.Identities[x.Key.String()] = GenesisIdentity{Name: x.Name, Rights: x.Rights.Names(), Keyspaces: textPatterns(x.Keyspaces)}
 		}
-	}
-	if !protocol.Has(g.Protocol, protocol.Directory) && protocol.Has(version, protocol.Directory) && g.Threshold+len(g.Groups)+len(g.Settings)+len(g.Identities) > 0 {
-		g.Protocol = protocol.Directory.Since()
-		return Inherit(g, old, operators, clients, version) // the default settings differ
 	}
 	g.keepUnnamed()
 	return nil

@@ -155,13 +155,11 @@ func (g *Genesis) Continues(old *Genesis) bool {
 	return ok && id == old.ID() && g.Recovered.Complete
 }
 
-// WritePredecessors records in dir the clusters that connect a lineage to older ones.
+// WritePredecessors records in dir the earlier clusters of a lineage. They connect it to older ones, and verify their receipts.
 func WritePredecessors(dir string, l Lineage) error {
 	for _, g := range l[1:] {
-		if g.Recovered != nil {
-			if err := writePredecessor(dir, g); err != nil {
-				return err
-			}
+		if err := writePredecessor(dir, g); err != nil {
+			return err
 		}
 	}
 	return nil

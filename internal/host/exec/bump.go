@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 
 	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
@@ -41,6 +42,31 @@ func (x *Executor) EditNamed(names []string, edit func(name string, rows machine
 			x.endOfflineSlot(t, save)
 		}
 	}
+	x.endEdit(t, before, save)
+}
+
+// CancelRestores ends the unfinished delete-first restores of an offline state as control.RestoreCancel
+// does, which leaves their keyspaces empty. A state without any keeps its slot and its root.
+func (x *Executor) CancelRestores(save func()) {
+	t, before := x.track(), x.state.Seq
+	x.eachOffline(t, save, func(hash wire.Digest) {
+		if s := t.restoreState(hash); !s.Unfinished() {
+			return
+		}
+		t.cancelRestore(hash)
+		for !t.deleteKeyspace(x.Machine, hash) {
+			x.endOfflineSlot(t, save)
+		}
+	})
+	x.endEdit(t, before, save)
+}
+
+// ReplaceOperators makes one key the only operator in the directory of an offline state, so that it can
+// approve a new cluster. The state is of no use for anything else afterwards.
+func (x *Executor) ReplaceOperators(o directory.Operator, save func()) {
+	t, before := x.track(), x.state.Seq
+	e := x.env(t)
+	directory.Edit(e.Control, e.Time).ReplaceOperators(o)
 	x.endEdit(t, before, save)
 }
 

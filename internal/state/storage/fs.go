@@ -50,6 +50,14 @@ func LockDir(fsys FS, dir string) (io.Closer, error) {
 	return lock, nil
 }
 
+// LockUsedDir is LockDir for a directory that must not change. One without a lock file has no owner, and gets none.
+func LockUsedDir(fsys FS, dir string) (io.Closer, error) {
+	if _, err := fsys.Stat(fsys.PathJoin(dir, lockName)); errors.Is(err, fs.ErrNotExist) {
+		return io.NopCloser(nil), nil
+	}
+	return LockDir(fsys, dir)
+}
+
 // lockHeld tells a lock that has an owner from one that cannot be created at all.
 func lockHeld(err error) bool {
 	var errno syscall.Errno

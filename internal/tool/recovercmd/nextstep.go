@@ -25,7 +25,7 @@ const addressAdvice = "The new nodes get the old addresses, including those of t
 // afterDryRun names the command that builds the cluster which a dry run has described.
 func (p *Program) afterDryRun(r *NewCluster, threshold int) string {
 	text := "This was a dry run, which has changed nothing.\n"
-	if len(r.Members) == 0 && !r.rehearsal { // a rehearsal's notes advise against all old addresses
+	if len(r.Members) == 0 && !r.rehearsal && !r.migrate { // a rehearsal's notes advise against all old addresses
 		text += addressAdvice
 	}
 	dir := r.Dir
@@ -33,6 +33,9 @@ func (p *Program) afterDryRun(r *NewCluster, threshold int) string {
 		dir = recoveredDir(filepath.Dir(filepath.Clean(r.From[0])), r.Operator)
 	}
 	words := slices.Concat([]string{p.Name, "recover", "quorum"}, r.given)
+	if r.migrate {
+		words = slices.Concat([]string{p.Name, "migrate"}, r.given)
+	}
 	words = append(words, creationFlags(r.Operator, dir, threshold, "")...)
 	return text + "To create the new cluster, run:\n  " + shell.Line(words...)
 }
@@ -88,7 +91,10 @@ func unusedDir(name string) string {
 
 // creationFlags returns the flags that turn a dry run into the real one.
 func creationFlags(operator, dir string, threshold int, proposal string) []string {
-	words := []string{"--operator", operator, "--dir", dir}
+	words := []string{"--dir", dir}
+	if operator != "" { // --new-operator needs none
+		words = []string{"--operator", operator, "--dir", dir}
+	}
 	if threshold > 1 {
 		return append(words, "--propose", cmp.Or(proposal, "recover.txt"))
 	}

@@ -90,7 +90,7 @@ func inspect(dir string, g *client.Genesis) nodeDir {
 
 // hasRun reports whether a node has ever started from a directory. One that was left behind when its
 // node was installed elsewhere has an empty WAL, which would pass for the log of a node that never voted.
-// LOCK proves nothing, because a dry run creates it too.
+// LOCK proves nothing, because a dry run of an earlier release creates it too.
 func hasRun(dir string, g *client.Genesis) bool {
 	traces := []string{"evidence", "groups/*/evidence", "accusations", "reserve", "pid"}
 	if g.Recovered == nil { // a restore or a rebuild creates the stores before the first start

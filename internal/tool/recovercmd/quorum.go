@@ -22,7 +22,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
@@ -45,7 +44,7 @@ type NewCluster struct {
 	given    []string // the flags of `recover quorum`, which the command after a dry run repeats
 
 	rehearsal, acceptOperators, acceptDamage bool
-	spareKeys                                bool
+	spareKeys, migrate, newOperator          bool
 	organisations, pardoned                  []string
 	eligible, ineligible                     []string
 
@@ -86,12 +85,9 @@ func (r *NewCluster) ApprovalFlags(cmd *cobra.Command) {
 
 // Describe says what becomes of the keys, the users, the placement and the revisions in a new cluster.
 func (r *NewCluster) Describe(s *node.Salvaged) []string {
-	notes := append([]string{}, slices.Concat(s.AccessNotes, s.PlacementNotes, s.TableNotes, r.exposureWarnings(s))...)
+	notes := append([]string{}, slices.Concat(s.MigrationNotes, s.AccessNotes, s.PlacementNotes, s.TableNotes, r.exposureWarnings(s))...)
 	if text := DescribeBump(s.Bump); text != "" {
 		notes = append(notes, text)
-		if s.Created != nil && !protocol.Has(s.Protocol(), protocol.RevisionGaps) && !s.Bump.Compact {
-			notes = append(notes, UnreportedGap)
-		}
 	}
 	return notes
 }
@@ -127,6 +123,9 @@ func (p *Program) TellSuccessor(r *NewCluster, s *node.Salvaged) error {
 	steps, err := p.startSteps(r.Dir, s)
 	if err != nil {
 		return err
+	}
+	if r.newOperator {
+		return p.say(describeNewOperator(r.Dir) + "\n" + steps)
 	}
 	return p.say(founding.DescribeSuccession(s) + "\n" + steps)
 }
@@ -165,19 +164,25 @@ It needs the program which runs the nodes.`,
 			return p.recoverQuorum(cmd.Context(), &r)
 		},
 	}
+	r.sourceFlags(cmd, "`directory` of a surviving node; repeat for each")
 	f := cmd.Flags()
-	f.StringArrayVar(&r.From, "from", nil, "`directory` of a surviving node; repeat for each")
-	f.StringVar(&r.Dir, "dir", "", "`directory` to create for the new cluster")
-	f.StringVar(&r.Operator, "operator", "", "`directory` with the operator key (default: operator beside the first --from)")
-	f.StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node; repeat for each (default: the old addresses)")
 	f.BoolVar(&r.empty, "accept-empty", false, "give up the keyspaces of which no survivor has a copy")
 	f.BoolVar(&r.acceptDamage, "accept-damage", false, "give up the keys that are damaged in every store, list them, and keep the rest")
 	f.BoolVar(&r.compare, "compare", false, "only print the first row in which the two nodes of --from differ, for each group")
 	f.IntSliceVar(&r.stateOf, "state-of", nil, "comma-separated node `IDs`; a group whose states differ continues from the first that is its member")
-	f.IntSliceVar(&r.faulty, "faulty", nil, FaultyHelp)
 	f.BoolVar(&r.yes, "yes", false, "make the new cluster; without --rehearsal, the old one must never run again")
 	r.ApprovalFlags(cmd)
 	return cmd
+}
+
+// sourceFlags adds the flags that `recover quorum` and `migrate` have, and `restore` has not.
+func (r *NewCluster) sourceFlags(cmd *cobra.Command, fromHelp string) {
+	f := cmd.Flags()
+	f.StringArrayVar(&r.From, "from", nil, fromHelp)
+	f.StringVar(&r.Dir, "dir", "", "`directory` to create for the new cluster")
+	f.StringVar(&r.Operator, "operator", "", "`directory` with the operator key (default: operator beside the first --from)")
+	f.StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node; repeat for each (default: the old addresses)")
+	f.IntSliceVar(&r.faulty, "faulty", nil, FaultyHelp)
 }
 
 func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
@@ -187,7 +192,7 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 	if r.compare {
 		return p.compare(ctx, r)
 	}
-	if r.Operator == "" {
+	if r.Operator == "" && !r.newOperator {
 		r.Operator = filepath.Join(filepath.Dir(filepath.Clean(r.From[0])), "operator")
 	}
 	to := node.NewCluster{Dir: r.Dir, Operator: r.Operator, DryRun: true, Rehearsal: r.rehearsal}
@@ -200,6 +205,9 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 		return err
 	}
 	to.AcceptEmpty, to.AcceptDamage, to.Faulty, to.StateOf = r.empty, r.acceptDamage, r.faulty, r.stateOf
+	if to.Migrate, to.NewOperator = r.migrate, r.newOperator; r.migrate {
+		to.Progress = func(step string) { p.Notice("%s", step) }
+	}
 	s, err := node.RecoverContext(ctx, p.Machine, r.From, to)
 	if err != nil {
 		return founding.AsUsage(err)
@@ -269,6 +277,10 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		answer := map[string]any{"format": 1, "lost_cluster": hex.EncodeToString(lost[:]), "survivors": list, "slot": uint64(s.State.Seq),
 			"root": hex.EncodeToString(s.State.Root[:]), "time_ms": s.State.Time, "complete": s.Complete(), "made": made != nil, "threshold": s.Threshold,
 			"lossy_groups": append([]uint64{}, s.Lossy...), "unproven_groups": append([]uint64{}, s.Unproven...), "notes": r.Notes}
+		if r.migrate {
+			answer["previous_cluster"], answer["previous_protocol"] = answer["lost_cluster"], s.Protocol()
+			delete(answer, "lost_cluster")
+		}
 		if s.PartialTransactions {
 			answer["partial_transactions"], answer["keyspaces_at_risk"], answer["in_doubt"] = true, append([]string{}, s.AtRisk...), doubtsOf(s)
 		}
@@ -286,7 +298,7 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		}
 		if made != nil {
 			id := made.ID()
-			answer["dir"], answer["cluster"] = r.Dir, hex.EncodeToString(id[:])
+			answer["dir"], answer["cluster"], answer["protocol"] = r.Dir, hex.EncodeToString(id[:]), made.Protocol
 		}
 		return p.Tell(answer, "")
 	}

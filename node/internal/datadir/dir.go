@@ -32,7 +32,13 @@ const (
 	GroupsDir   = "groups"       // has a directory for each group but group 0, whose files are in the node's own
 	PIDFile     = "pid"
 	NextKeyFile = "next.pem" // the key that is to take the place of key.pem
+
+	EvidenceDir    = "evidence"    // in a group's directory: one file for each item, named by its ID
+	AccusationsDir = "accusations" // one file for each accused node
 )
+
+// AccusationFile returns the name of the file in AccusationsDir that accuses a node.
+func AccusationFile(node int) string { return "node-" + strconv.Itoa(node) }
 
 // GroupDir returns the directory with a group's rows and evidence. That of group 0 is the
 // node's own and contains all others, so it must not be deleted or renamed for the group.

@@ -135,6 +135,6 @@ func (w *clusterWriter) bump(ctx context.Context, created time.Time) error {
 		b := plan.Bump
 		// A gap covers only later revisions, and watchers of states that differ may have seen other changes at the same ones.
 		b.Compact = b.Compact || slices.ContainsFunc(s.Chosen, func(c workcopy.Choice) bool { return c.Group == group })
-		return p.Bump(plan.bumper, b, s.Protocol)
+		return p.Bump(plan.bumper, b, s.servedProtocol())
 	})
 }

@@ -2,14 +2,11 @@ package recovery
 
 import (
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // sources returns the directories that may know more of the cluster's history than the state does.
@@ -44,10 +41,9 @@ func (s firstState) currentClients(clients []directory.Client) (kept, left []dir
 		newer, isChanged := changed[x.Key]
 		switch {
 		case records.Retired(x.Key),
-			revokedNames[x.Name] && records[len(records)-1].Policy.Client(x.Key) == nil,                            // a second key that the revoking cluster never had
-			isChanged && !protocol.Has(s.Protocol, protocol.Directory) && !newer.May(nil, directory.FounderRights): // its genesis could not restrict the key
+			revokedNames[x.Name] && records[len(records)-1].Policy.Client(x.Key) == nil: // a second key that the revoking cluster never had
 			left = append(left, x)
-		case isChanged && protocol.Has(s.Protocol, protocol.Directory):
+		case isChanged:
 			kept = append(kept, newer)
 		default:
 			kept = append(kept, x)
@@ -95,18 +91,8 @@ func (s firstState) distinctClients(clients []directory.Client) []directory.Clie
 // inherit completes a genesis with the clients whose keys are fresh and, if there is room
 // for them in the policy, with those that keep their keys.
 func (s firstState) inherit(g *client.Genesis, operators []directory.Operator, fresh, kept []directory.Client) error {
-	if !protocol.Has(s.Protocol, protocol.Directory) { // a client that was left out must leave no gap in the numbers
-		for i := range fresh {
-			fresh[i].Name = strings.TrimSuffix("client-"+strconv.Itoa(i), "-0")
-		}
-	}
 	if err := files.Inherit(g, s.Directory, operators, fresh, s.Protocol); err != nil || len(kept) == 0 {
 		return err
-	}
-	if !protocol.Has(g.Protocol, protocol.Directory) { // such a genesis numbers its clients, and cannot name them
-		for i := range kept {
-			kept[i].Name = "client-" + strconv.Itoa(len(fresh)+i)
-		}
 	}
 	both := *g
 	if err := files.Inherit(&both, s.Directory, operators, slices.Concat(fresh, kept), s.Protocol); err != nil {

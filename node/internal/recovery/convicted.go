@@ -61,7 +61,7 @@ func (l *layout) excludeConvicted(pardoned []string) error {
 		return err
 	}
 	for _, h := range l.hosts {
-		if convicted[h.Address] {
+		if convicted[h.Address] && !(l.migration && l.state.holdsReplicas(h.Address)) {
 			l.convicted = append(l.convicted, h.Address)
 			l.note("left out %s, which is convicted of lying", h.Address)
 		}
@@ -71,6 +71,11 @@ func (l *layout) excludeConvicted(pardoned []string) error {
 	}
 	l.hosts = slices.DeleteFunc(l.hosts, func(h newHost) bool { return slices.Contains(l.convicted, h.Address) })
 	return nil
+}
+
+// holdsReplicas reports whether the node at an address is a member of a group.
+func (s firstState) holdsReplicas(address string) bool {
+	return slices.ContainsFunc(s.Directory.Nodes, func(n *directory.Node) bool { return n.Address == address && len(n.Groups) > 0 })
 }
 
 // noteLaterConvictions warns of the records that only a later directory has. The new cluster cannot take them from

@@ -24,8 +24,9 @@ type installation struct {
 	genesis  *client.Genesis
 	founding *directory.Founding
 	lineage  files.Lineage
-	siblings files.Siblings // the directories of clients and operators
-	nodes    []newNode      // that have the genesis, and await their states
+	evidence *evidenceCarrier // nil unless it is a migration
+	siblings files.Siblings   // the directories of clients and operators
+	nodes    []newNode        // that have the genesis, and await their states
 }
 
 // newNode is the directory of a node, and those of its groups that start from a state.
@@ -45,6 +46,10 @@ func (w *clusterWriter) install(ctx context.Context, parent string, g *client.Ge
 	if x.founding, err = files.Founding(g); err != nil {
 		return err
 	}
+	if w.to.Migrate {
+		x.evidence = &evidenceCarrier{w.state, x.founding, w.to.Pardoned}
+	}
+	w.to.report("writing the directories of the new nodes")
 	names := []string{"."}
 	for _, e := range entries {
 		names = append(names, e.Name())
@@ -59,12 +64,17 @@ func (w *clusterWriter) install(ctx context.Context, parent string, g *client.Ge
 	if err := x.giveStates(context.WithoutCancel(ctx)); err != nil { // an installation that has begun is finished
 		return err
 	}
-	w.result.Created, w.result.KeptKeys = g, w.state.keptKeys(g)
-	w.result.FormerAddresses = slices.Sorted(maps.Keys(w.state.lastAt()))
+	w.noteCreated(g)
 	if w.result.Installed == nil {
 		return advice.Refuse("name the directory from --propose, or a node's from `tagma keygen`", "%s has none of the new cluster's nodes", parent)
 	}
 	return nil
+}
+
+// noteCreated enters the new cluster in the result.
+func (w *clusterWriter) noteCreated(g *client.Genesis) {
+	w.result.Created, w.result.KeptKeys = g, w.state.keptKeys(g)
+	w.result.FormerAddresses = slices.Sorted(maps.Keys(w.state.lastAt()))
 }
 
 // complete reports whether a directory is one of the new cluster's.
@@ -98,6 +108,11 @@ func (x *installation) addNode(dir string, id int) error {
 	}
 	if err := errors.Join(x.first.Stamp(dir), files.WritePredecessors(dir, x.lineage)); err != nil {
 		return err
+	}
+	if x.evidence != nil {
+		if err := x.evidence.carry(dir, id); err != nil {
+			return err
+		}
 	}
 	groups := slices.DeleteFunc(slices.Clone(x.founding.Groups), func(g directory.FoundingGroup) bool { return g.Base.Seq == 0 || !slices.Contains(g.Nodes, id) })
 	x.nodes = append(x.nodes, newNode{dir, groups})

@@ -48,6 +48,7 @@ type layout struct {
 	notes []string
 
 	convicted []string // the addresses that were left out for that
+	migration bool     // a convicted host that holds replicas stays
 	rehearsal bool     // the old cluster keeps running on its hosts
 }
 
@@ -61,7 +62,7 @@ func (s firstState) layOut(to NewCluster) (*layout, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{state: s, named: len(nodes) > 0, rehearsal: to.Rehearsal}
+	l := &layout{state: s, named: len(nodes) > 0, migration: to.Migrate, rehearsal: to.Rehearsal}
 	for at, n := range nodes {
 		l.hosts = append(l.hosts, newHost{GenesisNode: n, former: at})
 	}

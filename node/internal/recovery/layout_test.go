@@ -268,23 +268,15 @@ func TestRestrictionsAfterABackupApply(t *testing.T) {
 	}
 }
 
-func TestSettingsThatAnOldGenesisLosesAreNamed(t *testing.T) {
-	for version, want := range map[int]int{protocol.V5: 1, protocol.V6: 0} {
-		s := largeState(t, numberedKey("operator", 0), 4, nil)
-		policy := directory.FirstPolicy(version)
-		noError(t, policy.Set(directory.HistoryName, "0"))
-		s.Directory.Policy, s.Protocol = &policy, version
-		g, err := s.propose(NewCluster{})
-		noError(t, err)
-		for id := range g.Nodes {
-			g.Nodes[id].Key = numberedKey("new", id).String()
-		}
-		if notes := (&layout{state: s, rehearsal: true}).lostSettings(g); len(notes) != want || want > 0 && !strings.HasSuffix(notes[0], " --dir REHEARSAL-DIR`") {
-			t.Errorf("a rehearsal has the notes %q", notes)
-		}
-		if notes := (&layout{state: s}).lostSettings(g); len(notes) != want || want > 0 && !strings.Contains(notes[0], "tagma config set table-history 0") {
-			t.Errorf("under protocol %d: %q", version, notes)
-		}
+func TestGenesisNamesTheSettingsOfAnOldState(t *testing.T) {
+	s := largeState(t, numberedKey("operator", 0), 4, nil)
+	policy := directory.FirstPolicy(protocol.V5)
+	noError(t, policy.Set(directory.HistoryName, "0"))
+	s.Directory.Policy, s.Protocol = &policy, protocol.V5
+	g, err := s.propose(NewCluster{})
+	noError(t, err)
+	if g.Protocol != protocol.OldestServed || g.Settings[directory.HistoryName] != "0" {
+		t.Errorf("the genesis has protocol %d and the settings %v", g.Protocol, g.Settings)
 	}
 }
 

@@ -9,8 +9,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // shownAddresses bounds those of one note.
@@ -126,31 +124,10 @@ func (l *layout) command(words ...string) string {
 
 // noteUninherited names the commands that repeat what the new cluster's first directory will lack.
 func (l *layout) noteUninherited() {
-	inherits, kept := protocol.Has(l.state.Protocol, protocol.InheritedPlacement), l.state.keptAt()
+	kept := l.state.keptAt()
 	for _, h := range l.hosts {
-		id, old := strconv.Itoa(h.ID), kept[h.Address]
-		if h.drained && (!inherits || !old.drained) {
-			l.note("warning: %s was drained and starts without a seat, but the new cluster does not know that; once it runs, run `%s`", h.Address, l.command("node", "drain", id))
-		}
-		if old.units > 1 && !inherits {
-			l.note("warning: the capacity of %s returns to 1; once the new cluster runs, run `%s`", h.Address, l.command("node", "set", id, "--capacity", strconv.Itoa(old.units)))
+		if h.drained && !kept[h.Address].drained {
+			l.note("warning: %s was drained and starts without a seat, but the new cluster does not know that; once it runs, run `%s`", h.Address, l.command("node", "drain", strconv.Itoa(h.ID)))
 		}
 	}
-}
-
-// lostSettings warns of the settings that neither a genesis nor the state's protocol version passes on.
-func (l *layout) lostSettings(g *client.Genesis) (notes []string) {
-	s := l.state
-	f, err := files.Founding(g)
-	if err != nil || protocol.Has(s.Protocol, protocol.InheritedPlacement) { // the caller reports an invalid genesis
-		return nil
-	}
-	defaults := directory.FirstPolicy(s.Directory.Protocol())
-	known, unchanged := len(f.Policy.List()), defaults.List()
-	for i, x := range s.Directory.Policy.List() {
-		if i >= known && x != unchanged[i] && x.Name != directory.CopyRateName {
-			notes = append(notes, fmt.Sprintf("warning: %s returns to %s; as soon as the new cluster runs, run `%s`", x.Name, unchanged[i].Value, l.command("config", "set", x.Name, x.Value)))
-		}
-	}
-	return notes
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -54,6 +55,13 @@ type NewCluster struct {
 	// Revisions says how far they jump. With Proposals, it must be what it was with Propose.
 	Revisions Revisions
 
+	// Migrate makes Recover accept the directories of a whole cluster, and refuse a state that may lack a write.
+	Migrate bool
+	// NewOperator makes a migration replace the operators by one new key. No client follows to that cluster.
+	NewOperator bool
+	// Progress, unless it is nil, is told of each step of Recover as it begins.
+	Progress func(step string)
+
 	// Anchor, unless it is nil, makes Restore refuse a backup that was not taken after it.
 	Anchor *client.TrustAnchor
 	// Identities are the files with the age keys for an encrypted backup.
@@ -82,10 +90,21 @@ type NewCluster struct {
 	Proposals []string
 }
 
-// Recover builds a new cluster from survivors that are too few to continue the old one.
+// report passes a step on to Progress.
+func (to NewCluster) report(format string, args ...any) {
+	if to.Progress != nil {
+		to.Progress(fmt.Sprintf(format, args...))
+	}
+}
+
+// Recover builds a new cluster from survivors that are too few to continue the old one, or with
+// to.Migrate from those of a cluster that nodes no longer serve.
 func Recover(ctx context.Context, m machine.Machine, survivors []string, to NewCluster) (*workcopy.Salvaged, error) {
 	if len(survivors) == 0 {
 		return nil, errNoSurvivors
+	}
+	if err := to.checkMigration(); err != nil {
+		return nil, err
 	}
 	operator := to.Operator
 	if to.Propose != "" || len(to.Proposals) > 0 { // hosts without that directory must arrive at the same state
@@ -96,8 +115,12 @@ func Recover(ctx context.Context, m machine.Machine, survivors []string, to NewC
 		if err != nil {
 			return nil, err
 		}
+		if to.Migrate {
+			return s, requireMigratable(ctx, s, to)
+		}
 		intact, n := s.Result().Intact(), quorum.Size(len(s.Members.Nodes))
-		switch hasQuorum := intact >= n.Quorum() && !s.Over && !s.OnlyDamaged && len(s.Chosen) == 0; {
+		startable := datadir.Served(s.Genesis, s.Directory)
+		switch hasQuorum := startable && intact >= n.Quorum() && !s.Over && !s.OnlyDamaged && len(s.Chosen) == 0; {
 		case len(to.StateOf) > 0 && len(s.Chosen) == 0:
 			return nil, advice.Refuse("leave out --state-of", "these directories show no group whose states differ")
 		case hasQuorum && rehearses(to):
@@ -174,7 +197,14 @@ type firstState struct {
 // prepare makes the changes to the state that depend on no option.
 func (w *clusterWriter) prepare(ctx context.Context) error {
 	s := w.state
+	w.to.report("preparing the state for protocol version %d", s.servedProtocol())
 	if err := w.editTables(ctx); err != nil {
+		return err
+	}
+	if err := s.raiseProtocol(ctx); err != nil {
+		return err
+	}
+	if err := w.cancelRestores(ctx); err != nil {
 		return err
 	}
 	if err := s.alignMachineVersions(ctx); err != nil {
@@ -188,6 +218,12 @@ func (w *clusterWriter) prepare(ctx context.Context) error {
 
 func (w *clusterWriter) create(ctx context.Context) (err error) {
 	w.result.AccessNotes = w.state.userNotes()
+	if w.to.Migrate {
+		w.result.MigrationNotes = w.migrationNotes()
+	}
+	if w.to.NewOperator {
+		w.result.Threshold = 1
+	}
 	if !w.to.DryRun && len(w.to.Proposals) == 0 {
 		if w.state.records, err = w.state.readRecords(w.to.Operator); err != nil {
 			return err
@@ -208,7 +244,7 @@ func (w *clusterWriter) create(ctx context.Context) (err error) {
 	case to.Propose != "":
 		return scratch.CreateDir(to.Dir, func(keys string) error { return w.propose(ctx, keys) })
 	case w.result.Threshold > 1:
-		return advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE"+w.state.withoutOperators(),
+		return advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE"+w.withoutOperators(),
 			"a new cluster needs the signatures of %d operators", w.result.Threshold)
 	}
 	return w.createAlone(ctx)
@@ -227,37 +263,56 @@ func (w *clusterWriter) previewLayout() {
 	}
 }
 
-// withoutOperators continues a next step with the way to a backup's data that needs no old key.
-func (s firstState) withoutOperators() string {
-	if s.Proof == nil { // it is the state of survivors
+// withoutOperators continues a next step with the way to the data that needs no old key.
+func (w *clusterWriter) withoutOperators() string {
+	if w.to.Migrate {
+		return "; if the cluster has no operator keys, or they are lost, add --new-operator"
+	}
+	if w.state.Proof == nil { // it is the state of survivors
 		return ""
 	}
 	return "; if the operators' keys are lost, create a new cluster with `tagma init`, list the backup's keyspaces and tables with `tagma verify --list`, and restore each into it with --keyspace or --table"
 }
 
-// createAlone creates the whole cluster with one operator's key.
-func (w *clusterWriter) createAlone(ctx context.Context) error {
+// approver returns the key that signs a new cluster alone, and that cluster's operators.
+func (w *clusterWriter) approver() (files.Key, []directory.Operator, error) {
 	s, to := w.state, w.to
-	next := "name the old cluster's operator directory (--operator)" + s.withoutOperators()
+	if to.NewOperator {
+		return newOperator()
+	}
+	next := "name the old cluster's operator directory (--operator)" + w.withoutOperators()
 	signer, err := files.OpenKey(to.Operator)
 	if errors.Is(err, fs.ErrNotExist) {
-		return advice.Refuse(next, "there is no operator key in %s", to.Operator)
+		return nil, nil, advice.Refuse(next, "there is no operator key in %s", to.Operator)
 	} else if err != nil {
-		return err
+		return nil, nil, err
 	}
 	all := s.Directory.Head.Operators
 	at := slices.IndexFunc(all, func(o directory.Operator) bool { return o.Key == signer.Public() })
 	if at < 0 {
-		return advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
+		return nil, nil, advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
 	}
 	others := s.records.Remaining(slices.Concat(all[:at], all[at+1:]))
 	if s.records.Retired(signer.Public()) && len(others) > 0 {
-		return advice.Refuse("give --operator the directory of a remaining one", "operator %q was removed later", all[at].Name)
+		return nil, nil, advice.Refuse("give --operator the directory of a remaining one", "operator %q was removed later", all[at].Name)
 	}
 	operators := slices.Concat(all[at:at+1], others)
 	if undone := s.undoneGovernance(operators); len(undone) > 0 && !to.AcceptOperators && !to.Rehearsal {
-		return advice.Refuse("use a newer state, or add --accept-operators and repeat the later changes of operators afterwards",
+		return nil, nil, advice.Refuse("use a newer state, or add --accept-operators and repeat the later changes of operators afterwards",
 			"nothing was created, because in the new cluster %s", strings.Join(undone, ", and "))
+	}
+	return signer, operators, nil
+}
+
+// createAlone creates the whole cluster with one operator's key.
+func (w *clusterWriter) createAlone(ctx context.Context) error {
+	s, to := w.state, w.to
+	if g := to.earlierMigration(); g != nil {
+		return w.confirmMigration(ctx, g)
+	}
+	signer, operators, err := w.approver()
+	if err != nil {
+		return err
 	}
 	return scratch.CreateDir(to.Dir, func(work string) error {
 		g, err := w.successor(ctx, work, operators)
@@ -342,16 +397,30 @@ func (w *clusterWriter) successor(ctx context.Context, keys string, operators []
 	if old := w.state.Genesis.CreatedAt(); !created.After(old) { // clients follow only to a later genesis
 		created = old.Truncate(time.Second).Add(time.Second)
 	}
-	if err := w.prepare(ctx); err != nil {
+	if err := w.prepareFor(ctx, created, operators); err != nil {
 		return nil, err
 	}
-	if err := w.bump(ctx, created); err != nil {
-		return nil, err
-	}
-	w.result.AccessNotes = append(w.result.AccessNotes, w.state.keyNotes(operators)...)
 	if g, err = w.state.successor(w.to, l, keys, operators, created); err != nil {
 		return nil, err
 	}
-	w.result.PlacementNotes = append(l.notes, l.lostSettings(g)...)
+	if w.to.NewOperator {
+		g.Threshold = 0
+	}
+	w.result.PlacementNotes = l.notes
 	return g, nil
+}
+
+// prepareFor changes the state to the one that a cluster with a founding time and operators starts from.
+func (w *clusterWriter) prepareFor(ctx context.Context, created time.Time, operators []directory.Operator) error {
+	if err := w.prepare(ctx); err != nil {
+		return err
+	}
+	if err := w.bump(ctx, created); err != nil {
+		return err
+	}
+	if w.to.NewOperator {
+		return w.state.replaceOperators(ctx, operators[0])
+	}
+	w.result.AccessNotes = append(w.result.AccessNotes, w.state.keyNotes(operators)...)
+	return nil
 }

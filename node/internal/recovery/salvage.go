@@ -39,12 +39,13 @@ func survivorsOf(ctx context.Context, m machine.Machine, dirs []string, operator
 		if len(dirs) == 0 {
 			return nil, errNoSurvivors
 		}
-		c := &stoppedCluster{machine: m, work: work, acceptDamage: to.AcceptDamage, rehearsal: rehearses(to), chosen: to.StateOf, diverged: len(to.StateOf) > 0}
+		c := &stoppedCluster{machine: m, work: work, acceptDamage: to.AcceptDamage, rehearsal: rehearses(to), chosen: to.StateOf, diverged: len(to.StateOf) > 0, report: to.report}
 		defer c.release()
 		replicas, err := c.read(ctx, dirs)
 		if err != nil {
 			return nil, err
 		}
+		c.report("replaying the logs of group 0")
 		if err := replayAll(replicas); err != nil {
 			return nil, err
 		}
@@ -127,7 +128,7 @@ func openNode(dir, next string) (*datadir.Dir, error) {
 
 // copyNode copies a node's WAL and stores. If the node is running, next is the operator's next step.
 func copyNode(m machine.Machine, d *datadir.Dir, work, next string) (*replica, error) {
-	lock, err := storage.LockDir(storage.Disk(), d.Path)
+	lock, err := storage.LockUsedDir(storage.Disk(), d.Path)
 	if errno := syscall.Errno(0); errors.As(err, &errno) && errno != syscall.EAGAIN {
 		return nil, advice.Refuse("with the node stopped, copy its directory to a writable disk and use the copy", "%w", err)
 	}

@@ -28,6 +28,7 @@ import (
 type stoppedCluster struct {
 	machine machine.Machine
 	work    string
+	report  func(format string, args ...any) // is told of each step
 	nodes   []stoppedMember
 	newest  *directory.Copy // of those that the nodes have saved
 	last    *message.Config // the last epoch of group 0 that a node or the operator knows; rootRow sets it
@@ -71,6 +72,7 @@ func (c *stoppedCluster) read(ctx context.Context, dirs []string) (roots []*repl
 		if err := checkFellows(d, roots); err != nil {
 			return nil, err
 		}
+		c.report("copying %s (%d of %d)", dir, i+1, len(dirs))
 		r, err := copyNode(c.machine, d, filepath.Join(c.work, strconv.Itoa(i)), ifRunning)
 		if err != nil {
 			return nil, err
@@ -169,6 +171,7 @@ func (c *stoppedCluster) complete(ctx context.Context, s *workcopy.State) error 
 	if err := s.ReadDirectory(root.Store.Remains); err != nil {
 		return err
 	}
+	s.NoteRestores(root.Store.Remains)
 	c.records = append(c.records, s.Directory)
 	for _, n := range c.nodes { // group 0 may have ordered a conviction that no node has saved yet
 		if c.distrust([]*replica{n.root}, 0) {
@@ -189,7 +192,8 @@ func (c *stoppedCluster) complete(ctx context.Context, s *workcopy.State) error 
 	c.parts, c.states = map[uint64]workcopy.Part{0: root}, []*group.State{root.Store.Remains.Plane().State()}
 	c.exposure.add(known.Group(0), salvage.Recovered{Remains: root.Store.Remains, Complete: s.Complete}, !s.Complete)
 	c.release()
-	for _, g := range known.LiveGroups()[1:] {
+	for i, g := range known.LiveGroups()[1:] {
+		c.report("replaying the logs of group %d (%d of %d)", g.ID, i+2, len(known.LiveGroups()))
 		if err := cmp.Or(c.mergeGroup(s, g), interrupted(ctx)); err != nil {
 			return err
 		}
@@ -234,6 +238,7 @@ func (c *stoppedCluster) mergeGroup(s *workcopy.State, g *directory.Group) error
 		state := p.Store.Remains.Plane().State()
 		c.parts[g.ID], c.states = p, append(c.states, state)
 		s.NoteVersions(p.Store.Remains)
+		s.NoteRestores(p.Store.Remains)
 		s.Unproven = append(s.Unproven, merged.Unproven...)
 		s.LostData = append(s.LostData, merged.LostData...)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 )
 
@@ -33,7 +32,7 @@ func (s firstState) startsAs(x *directory.Rebuild) bool {
 func (s firstState) successor(to NewCluster, l *layout, keys string, operators []directory.Operator, created time.Time) (g *client.Genesis, err error) {
 	old := s.Genesis
 	g = &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: created.UTC().Format(time.RFC3339), Demo: old.Demo,
-		Protocol: old.Protocol, Renewal: old.Renewal, Params: old.Params}
+		Protocol: s.servedProtocol(), Renewal: old.Renewal, Params: old.Params}
 	l.write(g)
 	clients := slices.Clone(s.Directory.Policy.Clients)
 	slices.SortStableFunc(clients, func(a, b directory.Client) int { // in the order of `tagma init`
@@ -41,7 +40,7 @@ func (s firstState) successor(to NewCluster, l *layout, keys string, operators [
 	})
 	g.Recover(old.ID(), s.Parts[0].State)
 	g.Recovered.Rehearsal = to.Rehearsal
-	g.Recovered.Complete = s.Complete && protocol.Has(old.Protocol, protocol.OnlineRecovery) // released clients must be able to read an older genesis
+	g.Recovered.Complete = s.Complete
 	kept, _ := s.currentClients(clients)
 	if keys == "" {
 		return g, s.inherit(g, operators, kept, nil)
@@ -62,10 +61,13 @@ func (s firstState) successor(to NewCluster, l *layout, keys string, operators [
 	return g, s.inherit(g, operators, fresh, kept)
 }
 
+// nodeDir names the directory of a new node.
+func nodeDir(id int) string { return "node-" + strconv.Itoa(id) }
+
 // generateKeys gives each node and client a new key, in a directory of its own.
 func generateKeys(parent string, nodes []client.GenesisNode, clients []directory.Client) error {
 	for id := range nodes {
-		dir := filepath.Join(parent, "node-"+strconv.Itoa(id))
+		dir := filepath.Join(parent, nodeDir(id))
 		if err := asowner.Mkdir(dir, 0o700); err != nil {
 			return err
 		}

@@ -13,12 +13,10 @@ import (
 	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
-// CreateDir creates dir atomically and durably with what fill writes. It also fills an
-// empty volume.
-func CreateDir(dir string, fill func(work string) error) error {
+// CheckFree says why CreateDir would refuse dir.
+func CheckFree(dir string) error {
 	volume := files.IsEmptyVolume(dir)
 	entries, err := os.ReadDir(dir)
-	existed := err == nil
 	switch {
 	case dir == "":
 		return advice.Refuse("name one", "no directory to create was given")
@@ -29,6 +27,18 @@ func CreateDir(dir string, fill func(work string) error) error {
 		return outcome.Taken(dir, advice.Refuse("name a new directory", "%s exists and is not empty", dir))
 	case isWorkingDir(dir):
 		return advice.Refuse("name a new one, such as "+filepath.Join(dir, "shop"), "a new directory is needed, and you are in this one")
+	}
+	return nil
+}
+
+// CreateDir creates dir atomically and durably with what fill writes. It also fills an
+// empty volume.
+func CreateDir(dir string, fill func(work string) error) error {
+	volume := files.IsEmptyVolume(dir)
+	_, absent := os.Stat(dir)
+	existed := absent == nil
+	if err := CheckFree(dir); err != nil {
+		return err
 	}
 	return With(dir, func(work string) error {
 		if err := fill(work); err != nil {

@@ -38,6 +38,8 @@ type Salvaged struct {
 	PlacementNotes []string
 	// TableNotes are sentences about what a restore changes in DynamoDB's tables, such as turning off their TTL.
 	TableNotes []string
+	// MigrationNotes are sentences about what else differs after NewCluster.Migrate.
+	MigrationNotes []string
 	// FormerAddresses are those that nodes of the old cluster have had, ascending. They are set with Created.
 	FormerAddresses []string
 
@@ -118,8 +120,7 @@ func (s *State) Result() *Salvaged {
 	return r
 }
 
-// Protocol returns the protocol version of the recovered state, which a new cluster runs.
-// That of its genesis may be older.
+// Protocol returns the protocol version of the recovered state. That of Created is never older.
 func (s *Salvaged) Protocol() int { return s.protocol }
 
 // Known is the highest slot that any survivor speaks of. If the state is of an
