@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
-	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -51,9 +50,9 @@ type Options struct {
 	// with a quorum; see ErrTrustExpired. 0 means no limit.
 	TrustAge time.Duration
 
-	Keyspace string                // DefaultKeyspace if empty
-	Timeout  time.Duration         // DefaultTimeout if 0
-	Event    func(transport.Event) // told what links tell; may be nil
+	Keyspace string          // DefaultKeyspace if empty
+	Timeout  time.Duration   // DefaultTimeout if 0
+	Event    func(LinkEvent) // told what links tell; may be nil
 }
 
 // Client is a connection to a cluster. Its methods may be called by any number
@@ -139,7 +138,7 @@ func (c *Client) bind(b conn.Binding) *Client {
 func (c *Client) Genesis() *Genesis { return c.conn.Router.Genesis() }
 
 // Config is the configuration of the group that owns the keyspace, as far as the client knows.
-func (c *Client) Config() *message.Config { return c.current().conn.Members().Config }
+func (c *Client) Config() *GroupConfig { return c.current().conn.Members().Config }
 
 // Do has one operation of the machine executed and returns its result. The
 // error is an *Error. The operation's bytes must not change until Do returns.

@@ -2,9 +2,7 @@ package client
 
 import (
 	"crypto/ed25519"
-	"io/fs"
 
-	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
@@ -13,7 +11,6 @@ import (
 const (
 	GenesisFormat   = files.GenesisFormat
 	ProtocolVersion = files.ProtocolVersion // the first version; see NewestProtocol
-	TickMillis      = files.TickMillis      // milliseconds per protocol tick
 	GenesisFile     = files.GenesisFile
 	KeyFile         = files.KeyFile
 )
@@ -24,14 +21,18 @@ type (
 	Genesis = files.Genesis
 	// GenesisNode is one member in a Genesis.
 	GenesisNode = files.GenesisNode
+	// GenesisGroup is one group in a Genesis, with the IDs of its members.
+	GenesisGroup = files.GenesisGroup
+	// GenesisIdentity gives a client key in a Genesis its name and rights.
+	GenesisIdentity = files.GenesisIdentity
 	// GenesisParams are the protocol parameters in a Genesis, with their units.
 	GenesisParams = files.GenesisParams
 	// Recovered names the state from which a recovered or restored cluster starts.
 	Recovered = files.Recovered
 )
 
-// NewGenesisParams converts protocol parameters for a Genesis.
-func NewGenesisParams(p message.Params) GenesisParams { return files.NewGenesisParams(p) }
+// DefaultGenesisParams returns the protocol parameters that `tagma init` gives a cluster.
+func DefaultGenesisParams() GenesisParams { return files.NewGenesisParams(message.Defaults()) }
 
 // ReadGenesis reads and validates a genesis file of at most 1 GiB. Above 1 MiB, the
 // file must have the layout in which Tagma wrote it.
@@ -40,14 +41,8 @@ func ReadGenesis(path string) (*Genesis, error) { return files.ReadGenesis(path)
 // DecodeGenesis parses and validates the content of a genesis file.
 func DecodeGenesis(raw []byte) (*Genesis, error) { return files.DecodeGenesis(raw) }
 
-// CheckZone refuses a zone name that is too long or not printable.
-func CheckZone(zone string) error { return files.CheckZone(zone) }
-
-// CheckAddress refuses an address that is too long or not host:port.
-func CheckAddress(address string) error { return files.CheckAddress(address) }
-
 // ParseKey parses a public key in lower-case hexadecimal, and refuses weak keys.
-func ParseKey(text string) (auth.PublicKey, error) { return files.ParseKey(text) }
+func ParseKey(text string) (PublicKey, error) { return files.ParseKey(text) }
 
 // ReadKey reads an Ed25519 private key in PKCS#8 PEM. The file must be private to
 // its owner, or have mode 0440.
@@ -55,14 +50,3 @@ func ReadKey(path string) (ed25519.PrivateKey, error) { return files.ReadKey(pat
 
 // WriteKey durably writes a private key to a new file of mode 0600.
 func WriteKey(path string, key ed25519.PrivateKey) error { return files.WriteKey(path, key) }
-
-// WriteFile creates a new file atomically and durably.
-func WriteFile(path string, content []byte, mode fs.FileMode) error {
-	return files.WriteFile(path, content, mode)
-}
-
-// ReadConfig returns the newest configuration that a directory records.
-func ReadConfig(dir string) (*message.Config, error) { return files.ReadConfig(dir) }
-
-// FindFolder returns the client directory: dir/client, or dir itself.
-func FindFolder(dir string) (string, error) { return files.FindClient(dir) }

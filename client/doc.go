@@ -13,12 +13,10 @@
 //   - [Client.Update], [Table.Update] and [Client.Transact] for atomic changes to any keys;
 //   - [Error] and [Unknown] to handle failures.
 //
-// Probes, surveys, evidence, versions and the functions for genesis and key files serve
-// tools that operate a cluster.
+// [ControlPlane] and [TableControl] serve Tagma's own servers and tools, and may change in any release.
 //
-// A few more packages are for users: node embeds a server, and gateway serves etcd's API.
-// With service and the packages below it, or with machine and recovercli, you write a
-// replicated service of your own, and sim tests it. The other packages are building blocks.
+// Package node embeds a server, and gateway serves etcd's API. With service and the packages
+// below it, or with machine, you write a replicated service of your own, and sim tests it.
 //
 // # Connecting
 //
@@ -127,7 +125,7 @@ package client
 
 // The files, by subject:
 //
-//   - Opening a client, and its errors: client.go, directory.go, error.go, outcome.go, effect.go, backoff.go. Package
+//   - Opening a client, and its errors: client.go, directory.go, aliases.go, error.go, outcome.go, effect.go, backoff.go. Package
 //     internal/conn routes and sends the requests.
 //   - What the cluster supports: features.go, limits.go, versions.go.
 //   - Keys and ranges: kv.go, complete.go, pages.go, keyorder.go, lightreads.go, stale.go, tombstones.go, space.go.
@@ -139,4 +137,4 @@ package client
 //     watchcursor.go.
 //   - Verified reads and receipts: verified.go, proof*.go, receipt*.go, trustanchor.go.
 //   - Logins: login.go, credential.go, token.go.
-//   - Operating a cluster: controlplane.go, membership.go, upgrade.go, survey.go, evidence.go.
+//   - Operating a cluster: controlplane.go, tablecontrol.go, membership.go, upgrade.go, survey.go, evidence.go.

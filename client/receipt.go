@@ -88,7 +88,7 @@ type ReceiptOptions struct {
 	// Anchor, if not nil, makes a receipt invalid that relies on an earlier membership or
 	// owner, or that does not prove its group's ownership.
 	Anchor *TrustAnchor
-	// Epochs is the membership history that the verifier knows, as from [ReadEpochs]. A receipt
+	// Epochs is the membership history that the verifier knows, as from [ControlPlane.Closings]. A receipt
 	// that contradicts it is invalid. Unlike with Anchor, a receipt from a past epoch is valid.
 	Epochs []*message.Closing
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
@@ -24,7 +25,7 @@ func TestShardSplitsForItsSize(t *testing.T) {
 	}
 	ctx, params, genesis := t.Context(), message.Defaults(), testcluster.Genesis(4)
 	params.Quiet = 10
-	genesis.Params = client.NewGenesisParams(params)
+	genesis.Params = files.NewGenesisParams(params)
 	genesis.Settings = map[string]string{"rebalance": "on", directory.ShardBytesName: "256KiB"}
 	cluster := testcluster.Start(t, genesis, node.Options{})
 	table, err := testcluster.Connect(t, cluster.Options).CreateTable(ctx, "t", client.TableOptions{})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
@@ -128,7 +129,7 @@ func TestShardSplitsUnderLoad(t *testing.T) {
 	t.Parallel()
 	params, genesis := message.Defaults(), testcluster.Genesis(4)
 	params.Quiet = 10
-	genesis.Params = client.NewGenesisParams(params)
+	genesis.Params = files.NewGenesisParams(params)
 	cluster := testcluster.Start(t, genesis, node.Options{})
 	operator := testcluster.Admin(t, cluster.Options)
 	cluster.Submit(operator, &directory.Configure{Name: "rebalance", Value: "on"})

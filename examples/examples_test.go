@@ -22,19 +22,20 @@ type cluster struct {
 	*testcluster.Processes
 	t       *testing.T
 	example testcluster.CLI
+	node    string // its command that runs a node
 }
 
-func newCluster(t *testing.T, example string) *cluster {
+func newCluster(t *testing.T, example, node string) *cluster {
 	t.Helper()
 	nodes := testcluster.NewCLI(t, testcluster.Tagma(t)).Init(filepath.Join(t.TempDir(), "cluster"), 4)
-	c := &cluster{nodes, t, testcluster.NewCLI(t, testcluster.Program(t, "examples/"+example))}
+	c := &cluster{nodes, t, testcluster.NewCLI(t, testcluster.Program(t, "examples/"+example)), node}
 	for id := range 4 {
 		c.start(id)
 	}
 	return c
 }
 
-func (c *cluster) start(id int) { c.StartCommand(id, c.example.Command("node", c.NodeDir(id))) }
+func (c *cluster) start(id int) { c.StartCommand(id, c.example.Command(c.node, c.NodeDir(id))) }
 
 // run runs the example's own client once.
 func (c *cluster) run(args ...string) string {
@@ -51,7 +52,7 @@ func (c *cluster) awaitService(args ...string) {
 
 func TestCounter(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "counter")
+	c := newCluster(t, "counter", "node")
 	add := func(amount, sum string) {
 		t.Helper()
 		if got := c.run("add", c.Dir, amount); got != sum {
@@ -91,7 +92,7 @@ func TestLedger(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
 	const customers, payments, money = 4, 25, 100
-	c := newCluster(t, "ledger")
+	c := newCluster(t, "ledger", "start")
 	c.awaitService("do", c.Dir, "balances")
 	for i := range customers {
 		c.run("do", c.Dir, "pay", "bank", fmt.Sprint("customer", i), fmt.Sprint(money))

@@ -35,7 +35,7 @@ func TestOperateACounter(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
 	const wrong = `the state machine "counter"`
-	c := newCluster(t, "counter")
+	c := newCluster(t, "counter", "node")
 	old, work := c.Dir, t.TempDir()
 	tagma, dir := testcluster.NewCLI(t, testcluster.Tagma(t)), c.NodeDir
 	c.awaitCheckpoint()
@@ -66,7 +66,7 @@ func TestOperateACounter(t *testing.T) {
 	c.Kill(0, 1, 3)
 	backup, restored, recovered, operator := filepath.Join(work, "backup"), filepath.Join(work, "restored"), filepath.Join(work, "recovered"), filepath.Join(old, "operator")
 	tagma.Expect(1, wrong, "start", dir(1))
-	testcluster.NewCLI(t, testcluster.Program(t, "examples/ledger")).Expect(1, wrong, "node", dir(2))
+	testcluster.NewCLI(t, testcluster.Program(t, "examples/ledger")).Expect(1, wrong, "start", dir(2))
 	tagma.Expect(1, wrong, "backup", dir(1), backup)
 	tagma.Expect(1, wrong, "recover", "quorum", "--from", dir(1), "--from", dir(3), "--dir", recovered, "--yes")
 	c.run("recover", recovered, operator, dir(1), dir(3))

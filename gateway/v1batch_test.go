@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/allocs"
@@ -249,7 +250,7 @@ func TestBatchesSurviveASplit(t *testing.T) {
 	t.Parallel()
 	params, genesis := message.Defaults(), testcluster.Genesis(4)
 	params.Quiet = 10
-	genesis.Params = client.NewGenesisParams(params)
+	genesis.Params = files.NewGenesisParams(params)
 	genesis.Settings = map[string]string{"rebalance": "on", directory.ShardBytesName: "256KiB"}
 	cluster := testcluster.Start(t, genesis, node.Options{})
 	table, err := testcluster.Connect(t, cluster.Options).CreateTable(t.Context(), "t", client.TableOptions{})

@@ -50,8 +50,8 @@
 // with [github.com/tagma-db/tagma/node]. See docs/guides/own-state-machine.md for a
 // guide, and examples/counter and examples/ledger for complete programs.
 //
-// Some of the operator's commands need the machine. servicecli.Main gives a program all of them, and
-// package recovercli only those for disaster recovery. The library has them too: node.WriteBackup backs up
+// Some of the operator's commands need the machine. servicecli.Main gives a program all of them.
+// The library has them too: node.WriteBackup backs up
 // a stopped node, node.Restore restores a cluster, node.Recover rebuilds one from its surviving nodes, and
 // node.RecoverGroup proposes the repair of one group. While a node rebuilds a group, it calls the machine
 // from a second goroutine, on other rows.

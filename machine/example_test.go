@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
-	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/service/servicetest"
 )
 
 // registry assigns each name to the first client that claims it.
@@ -25,7 +25,7 @@ func (registry) Execute(rows machine.Rows, call machine.Call) []byte {
 
 // A machine can be unit-tested on in-memory rows, without a cluster.
 func ExampleMachine() {
-	rows := storage.NewMemRows()
+	rows := servicetest.NewRows()
 	first, second := [32]byte{1}, [32]byte{2}
 	for _, call := range []machine.Call{
 		{Principal: first, Op: []byte("shop")},
@@ -43,7 +43,7 @@ func ExampleMachine() {
 // Scan visits a half-open range in key order. To scan a prefix, increment its
 // last byte to get the upper bound.
 func ExampleRows() {
-	var rows machine.Rows = storage.NewMemRows()
+	rows := servicetest.NewRows()
 	rows.Set([]byte("order/2"), []byte("open"))
 	rows.Set([]byte("order/1"), []byte("paid"))
 	rows.Set([]byte("stock/1"), []byte("12"))

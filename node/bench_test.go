@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
@@ -160,7 +161,7 @@ func BenchmarkCheckpoints(b *testing.B) {
 	rare := func(g *client.Genesis) {
 		p := message.Defaults()
 		p.Interval, p.Log = 8*p.Interval, 8*p.Log
-		g.Params = client.NewGenesisParams(p)
+		g.Params = files.NewGenesisParams(p)
 	}
 	writes := [2]float64{}
 	for b.Loop() {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 )
@@ -28,7 +27,7 @@ func Create(dir string, g *client.Genesis, id int, key ed25519.PrivateKey) error
 
 // Generate writes a new key and its empty WAL into dir, for a node whose cluster is
 // not known yet. It fails if dir has a key. [Adopt] completes the directory.
-func Generate(dir string) (auth.Signer, error) { return datadir.Generate(dir) }
+func Generate(dir string) (client.Signer, error) { return datadir.Generate(dir) }
 
 // Adopt binds a directory from [Generate] to a cluster, and does nothing if it is
 // bound to it already. It never creates a WAL: a key that has lost its WAL may have voted.

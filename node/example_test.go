@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
@@ -21,7 +20,7 @@ func Example() {
 	defer cleanup()
 
 	genesis := &client.Genesis{
-		Format: client.GenesisFormat, Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(message.Defaults()),
+		Format: client.GenesisFormat, Protocol: client.NewestProtocol(), Params: client.DefaultGenesisParams(),
 		Name: "shop", Created: time.Now().UTC().Format(time.RFC3339), Renewal: true,
 		Clients: make([]string, 1), Operators: make([]string, 1), // CreateCluster generates the keys
 	}

@@ -36,7 +36,7 @@ func newCluster(t testing.TB, n int, change ...func(*client.Genesis)) *cluster {
 	_, c.other, _ = ed25519.GenerateKey(rand.Reader)
 	c.genesis = &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: "2026-01-01T00:00:00Z", Demo: true,
 		Protocol: client.NewestProtocol(), Clients: []string{fmt.Sprintf("%x", []byte(c.key.Public().(ed25519.PublicKey))), fmt.Sprintf("%x", []byte(c.other.Public().(ed25519.PublicKey)))},
-		Operators: []string{}, Params: client.NewGenesisParams(message.Defaults())}
+		Operators: []string{}, Params: client.DefaultGenesisParams()}
 	for _, f := range change {
 		f(c.genesis)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
@@ -48,7 +49,7 @@ func TestReplicaThatLeftAloneBecomesReadyInAnIdleGroup(t *testing.T) {
 			t.Parallel()
 			params := message.Defaults()
 			params.ViewMax = 200 // the primary gives up a view that is 4 s old
-			c := newCluster(t, 4, func(g *client.Genesis) { g.Params = client.NewGenesisParams(params) })
+			c := newCluster(t, 4, func(g *client.Genesis) { g.Params = files.NewGenesisParams(params) })
 			for _, id := range []int{0, 1, 2} {
 				c.start(id)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -88,7 +89,7 @@ func TestTentativeWriteIsVisible(t *testing.T) {
 	t.Parallel()
 	params, genesis, gate, ctx := message.Defaults(), testcluster.Genesis(4), &commitGate{}, t.Context()
 	params.Quiet, params.ViewTimeout = 10, params.ViewMax
-	genesis.Demo, genesis.Params = true, client.NewGenesisParams(params)
+	genesis.Demo, genesis.Params = true, files.NewGenesisParams(params)
 	c := testcluster.Start(t, genesis, node.Options{Behave: gate.behave})
 	relayed, operator := c.Options, c.Options
 	operator.Key = c.Key("operator")

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/service"
+	"github.com/tagma-db/tagma/service/servicetest"
 )
 
 // A registry gives each name to the first client that asks for it, for an hour.
@@ -54,7 +54,7 @@ func newRegistry() *service.Service {
 
 // A unit test can run a service on rows in memory, and chooses the caller and the time.
 func Example() {
-	s, rows := newRegistry(), storage.NewMemRows()
+	s, rows := newRegistry(), servicetest.NewRows()
 	for _, caller := range [][32]byte{{1}, {2}} {
 		call := machine.Call{Op: Reserve.Encode("shop"), Principal: caller, Time: 0}
 		until, err := Reserve.Decode(s.Execute(rows, call))
@@ -84,7 +84,7 @@ func ExampleService_Since() {
 	for version := 1; version <= 2; version++ {
 		for _, g := range []Greeting{{Name: "Ada"}, {Name: "Ada", Title: "Dr "}} {
 			call := machine.Call{Op: greet.Encode(g), MachineVersion: version}
-			text, err := greet.Decode(s.Execute(storage.NewMemRows(), call))
+			text, err := greet.Decode(s.Execute(servicetest.NewRows(), call))
 			fmt.Printf("%d: %q, refused: %v\n", version, text, errors.Is(err, service.ErrMalformed))
 		}
 	}
@@ -103,7 +103,7 @@ func ExampleMap_From() {
 	}
 	orders := service.NewMap[Key, string]("orders")
 	fill := service.NewMethod[struct{}, struct{}]("fill")
-	s, rows := service.New("shop"), storage.NewMemRows()
+	s, rows := service.New("shop"), servicetest.NewRows()
 	fill.Handle(s, func(tx *service.Tx, none struct{}) (struct{}, error) {
 		orders.Set(tx, Key{"bob", 10}, "tea")
 		orders.Set(tx, Key{"bob", 9}, "milk")

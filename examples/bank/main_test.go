@@ -7,13 +7,13 @@ import (
 	"testing/synctest"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/service/servicetest"
 )
 
 func TestBank(t *testing.T) {
 	ctx := t.Context()
-	c := testcluster.Connect(t, testcluster.Start(t, testcluster.Genesis(1), node.Options{}).Options)
+	c := servicetest.Start(t, kv.Machine{}).Client()
 	var out strings.Builder
 	if err := run(ctx, c, &out); err != nil || out.String() != strings.Repeat("total: 1600\n", tellers) {
 		t.Fatalf("the bank printed %q, %v", out.String(), err)

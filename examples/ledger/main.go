@@ -11,16 +11,13 @@ import (
 	"log"
 	"math"
 	"os"
-	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/recovercli"
+	"github.com/tagma-db/tagma/service/servicecli"
 )
 
 const (
@@ -128,24 +125,18 @@ func do(o client.Options, words []string) (string, error) {
 	return strings.TrimSpace(string(result)), err
 }
 
+// main adds the command do to those of servicecli, such as init, start, backup and recover.
 func main() {
-	switch args := os.Args[1:]; {
-	case len(args) == 2 && args[0] == "node":
-		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-		defer stop()
-		must(0, node.Run(ctx, node.Options{Dir: args[1], Machine: ledger{}}))
-	case len(args) >= 3 && args[0] == "do":
-		fmt.Println(must(do(client.Options{Dir: args[1]}, args[2:])))
-	case len(args) >= 1 && args[0] == "recover":
-		os.Exit(recovercli.Run(ledger{}, args[1:]))
-	default:
-		log.Fatal("usage: ledger node DIR/node-N | ledger recover --help | ledger do DIR pay FROM TO AMOUNT [ID] | ledger do DIR balances [FIRST]")
+	args := os.Args[1:]
+	if len(args) == 0 || args[0] != "do" {
+		servicecli.Main(ledger{}) // it does not return
 	}
-}
-
-func must[T any](value T, err error) T {
+	if len(args) < 3 {
+		log.Fatal("usage: ledger do DIR pay FROM TO AMOUNT [ID] | ledger do DIR balances [FIRST]")
+	}
+	result, err := do(client.Options{Dir: args[1]}, args[2:])
 	if err != nil {
 		log.Fatal(err)
 	}
-	return value
+	fmt.Println(result)
 }

@@ -8,15 +8,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/state/storage"
-	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/service"
+	"github.com/tagma-db/tagma/service/servicetest"
 )
 
 func TestClaimsTimeOut(t *testing.T) {
 	for version, want := range map[int]Counts{1: {Waiting: 1}, 2: {Failed: 1}} {
-		s, rows := New(), versioned{storage.NewMemRows(), version}
+		s, rows := New(), versioned{servicetest.NewRows(), version}
 		execute := func(worker byte, op []byte) []byte {
 			return s.Execute(rows, machine.Call{Op: op, Principal: [32]byte{worker}, MachineVersion: version})
 		}
@@ -75,9 +74,8 @@ func FuzzOperations(f *testing.F) {
 	}
 	releases := []*service.Service{FirstRelease(), New()}
 	f.Fuzz(func(t *testing.T, a, b []byte) {
-		allocs.Decoder(t, allocs.Default, b, func(op []byte) { releases[1].Execute(storage.NewMemRows(), machine.Call{Op: op}) })
 		run := func(s *service.Service, version int) (answers []byte, end map[string]string) {
-			rows := versioned{storage.NewMemRows(), version}
+			rows := versioned{servicetest.NewRows(), version}
 			for _, op := range append(slices.Clone(setup), a, b) {
 				before := contents(rows)
 				answer := s.Execute(rows, machine.Call{Op: op, MachineVersion: version})
@@ -120,7 +118,7 @@ func checkAnswer(op, answer []byte, before, after map[string]string) error {
 }
 
 func TestFullQueueCanBeEmptied(t *testing.T) {
-	s, rows, number := New(), storage.NewMemRows(), byte(0)
+	s, rows, number := New(), servicetest.NewRows(), byte(0)
 	whileFull := func(op []byte) []byte {
 		id := []byte(operationID)
 		number++

@@ -1,9 +1,10 @@
 package queue
 
 import (
+	"cmp"
+	"os"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/sim"
 )
@@ -15,6 +16,6 @@ func TestUpgradeUnderFaults(t *testing.T) {
 		Machine:   func() machine.Machine { return New() },
 		Operation: nextOperation,
 		Invariant: consistent,
-		Runs:      int(testenv.Runs(64)),
+		Runs:      cmp.Or(map[string]int{"full": 16, "long": 64}[os.Getenv("TIER")], 4), // seeds
 	})
 }

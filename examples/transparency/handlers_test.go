@@ -1,20 +1,20 @@
 package transparency_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"strings"
 	"testing"
 
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/tagma-db/tagma/examples/transparency"
-	"github.com/tagma-db/tagma/internal/state/storage"
-	"github.com/tagma-db/tagma/internal/test/allocs"
-	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/service"
+	"github.com/tagma-db/tagma/service/servicetest"
 	"github.com/tagma-db/tagma/sim"
 )
 
@@ -25,7 +25,7 @@ func execute(rows machine.Rows, op []byte) []byte {
 }
 
 func logOf(records ...string) machine.Rows {
-	rows := storage.NewMemRows()
+	rows := servicetest.NewRows()
 	for _, text := range records {
 		execute(rows, transparency.Append.Encode(text))
 	}
@@ -48,7 +48,7 @@ func TestUnderFaults(t *testing.T) {
 	sim.CheckWith(t, sim.CheckOptions{
 		Machine:   func() machine.Machine { return transparency.New() },
 		Invariant: provable,
-		Runs:      int(testenv.Runs(32)),
+		Runs:      cmp.Or(map[string]int{"full": 8, "long": 32}[os.Getenv("TIER")], 2), // seeds
 		Operation: func(c *sim.Chooser, _ sim.Exchange) []byte {
 			switch r := (transparency.ProofRequest{Size: int64(c.Choose(20)), Of: int64(c.Choose(20)) - 1}); c.Choose(5) {
 			case 0:
@@ -99,7 +99,6 @@ func FuzzOperation(f *testing.F) {
 		f.Add(append(append([]byte{callOnce}, operationID...), op[1:]...))
 	}
 	f.Fuzz(func(t *testing.T, op []byte) {
-		allocs.Decoder(t, allocs.Default, op, func(op []byte) { execute(storage.NewMemRows(), op) })
 		rows := logOf("a", "b", "c")
 		before := contents(rows)
 		answer := execute(rows, op)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/shell"
@@ -196,7 +195,7 @@ type clientEntry struct {
 // After the loss of the old directories, the user may have no other.
 func (a *app) adviseOnSpares(text *listing, spares map[auth.PublicKey]string) {
 	var own auth.PublicKey
-	dir, _ := client.FindFolder(a.dir) // without a client, there is no key to keep
+	dir, _ := files.FindClient(a.dir) // without a client, there is no key to keep
 	if key, err := files.ReadKey(filepath.Join(dir, files.KeyFile)); err == nil {
 		own = auth.NewSigner(key).Public()
 	}

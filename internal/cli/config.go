@@ -43,8 +43,8 @@ If there is no cluster in --dir, it prints the defaults.`,
 		Example: "  tagma config explain --dir shop",
 		Args:    args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			params, source := client.NewGenesisParams(message.Defaults()), "a new cluster"
-			folder, err := client.FindFolder(a.dir)
+			params, source := client.DefaultGenesisParams(), "a new cluster"
+			folder, err := files.FindClient(a.dir)
 			switch {
 			case err == nil:
 				g, err := client.ReadGenesis(filepath.Join(folder, client.GenesisFile))
@@ -92,7 +92,7 @@ func settings(p client.GenesisParams) []setting {
 	millis := func(n int64) string { return (time.Duration(n) * time.Millisecond).String() }
 	c, s := session.ClientDefaults(), host.DefaultSessions()
 	clientTicks := func(n message.Ticks) string {
-		return (time.Duration(n) * client.TickMillis * time.Millisecond).String()
+		return (time.Duration(n) * files.TickMillis * time.Millisecond).String()
 	}
 	return []setting{
 		{"tick_ms", number(p.TickMillis), true, "length of a tick"},

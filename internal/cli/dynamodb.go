@@ -9,12 +9,13 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
 // openKey opens the client of a directory, which does not wait for the cluster.
 func (a *app) openKey(dir string) (*client.Client, error) {
-	if _, err := client.FindFolder(dir); errors.Is(err, fs.ErrNotExist) {
+	if _, err := files.FindClient(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, admin.NoCluster(dir)
 	}
 	return client.Open(a.routing.apply(client.Options{Dir: dir, Timeout: a.timeout}))
@@ -23,7 +24,7 @@ func (a *app) openKey(dir string) (*client.Client, error) {
 // openDynamoDBKeys opens the directories of --dynamodb-key. The caller closes the clients, also after an error.
 func (a *app) openDynamoDBKeys(own *client.Client, dirs []string) (all []*client.Client, _ error) {
 	for _, dir := range dirs {
-		if _, err := client.FindFolder(dir); errors.Is(err, fs.ErrNotExist) {
+		if _, err := files.FindClient(dir); errors.Is(err, fs.ErrNotExist) {
 			return all, usage("name a directory that `tagma client add --out` has made", "--dynamodb-key %s is not a client directory", dir)
 		}
 		c, err := a.openKey(dir)

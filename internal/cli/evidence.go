@@ -159,7 +159,7 @@ signatures are valid under that key.`,
   tagma evidence verify *.evidence -w json`,
 		Args: args(1, math.MaxInt, "one or more files"),
 		RunE: func(_ *cobra.Command, names []string) error {
-			folder, err := client.FindFolder(a.dir)
+			folder, err := files.FindClient(a.dir)
 			if err != nil {
 				return err
 			}

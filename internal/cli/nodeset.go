@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 )
@@ -70,7 +70,7 @@ func (s *nodeSetting) parse(cmd *cobra.Command, given []string) (err error) {
 	}
 	s.moved = make([]directory.NodeAddress, len(given))
 	for i, address := range s.addresses {
-		if err := client.CheckAddress(address); err != nil {
+		if err := files.CheckAddress(address); err != nil {
 			return usage("write --address HOST:PORT", "%v", err)
 		}
 		s.moved[i].Address = address

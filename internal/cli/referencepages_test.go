@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/reference"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/internal/transport"
@@ -87,7 +86,7 @@ func TestReferenceConfiguration(t *testing.T) {
 		Parameters, InputLimits []setting
 		Budgets                 []budget
 	}{Settings: settingRows(t)}
-	for _, s := range settings(client.NewGenesisParams(message.Defaults())) {
+	for _, s := range settings(client.DefaultGenesisParams()) {
 		switch {
 		case s.Genesis:
 			page.Parameters = append(page.Parameters, s)

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 	"github.com/tagma-db/tagma/internal/tool/revert"
@@ -112,7 +113,7 @@ func (r *reverter) start(ctx context.Context) error {
 		return err
 	}
 	if r.plan == "" {
-		dir, err := client.FindFolder(r.dir)
+		dir, err := files.FindClient(r.dir)
 		if err != nil {
 			return admin.NoCluster(r.dir)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -318,7 +319,7 @@ func (a *app) open() (*client.Client, error) {
 	if err := noPassword(a.user, logInFirst); err != nil {
 		return nil, err
 	}
-	if _, err := client.FindFolder(a.dir); errors.Is(err, fs.ErrNotExist) {
+	if _, err := files.FindClient(a.dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, admin.NoCluster(a.dir)
 	}
 	c, err := client.Open(a.routing.apply(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout}))

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 // routingFlags say how a client reaches the cluster.
@@ -41,7 +42,7 @@ func (c *coordinators) Set(text string) error {
 	for item := range strings.SplitSeq(text, ",") {
 		number, address, addressed := strings.Cut(strings.TrimSpace(item), "=")
 		id, err := strconv.Atoi(number)
-		if err != nil || id < 0 || addressed && client.CheckAddress(address) != nil {
+		if err != nil || id < 0 || addressed && files.CheckAddress(address) != nil {
 			return errors.New("write a node ID or ID=HOST:PORT, such as 2 or 2=gate.example.org:7402")
 		}
 		if c.given, c.ids = append(c.given, item), append(c.ids, id); addressed {

@@ -42,7 +42,7 @@ func (a *app) clusterMachine(ctx context.Context, c *client.Client) machineid.ID
 
 // requireStore refuses a cluster of a custom machine. It reports whether asking again would be of no use.
 func (a *app) requireStore(ctx context.Context, c *client.Client) (settled bool, _ error) {
-	dir, err := client.FindFolder(a.dir)
+	dir, err := files.FindClient(a.dir)
 	if err != nil {
 		return true, err
 	}

@@ -13,7 +13,8 @@
 //	queue call put '{"payload": "resize 17.png"}' --dir shop
 //	queue follow changes --from 1 --dir shop
 //
-// A program with a command line of its own can use package node, and package recovercli.
+// A program can handle commands of its own first, and call Main for all others, as examples/ledger does.
+// One with a command line of its own uses package node.
 //
 // # What tagma does with such a cluster
 //

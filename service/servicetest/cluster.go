@@ -10,7 +10,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
@@ -37,7 +36,7 @@ func Start(t testing.TB, m machine.Machine) *Cluster {
 	c := newCluster(t)
 	c.must("create the cluster", node.CreateCluster(c.dir, &client.Genesis{
 		Format: client.GenesisFormat, Name: "test", Created: time.Now().UTC().Format(time.RFC3339), Protocol: client.NewestProtocol(),
-		Nodes: reserveAddresses(t), Clients: make([]string, 1), Operators: make([]string, 1), Params: client.NewGenesisParams(message.Defaults()),
+		Nodes: reserveAddresses(t), Clients: make([]string, 1), Operators: make([]string, 1), Params: client.DefaultGenesisParams(),
 		MachineVersion: protocol.MachineRangeOf(m).Newest,
 	}))
 	c.startAll(m)

@@ -10,6 +10,7 @@
 //
 // Use it to test callers, upgrades and restores, which take real time here. To test the machine itself
 // under crashes and Byzantine faults, use [github.com/tagma-db/tagma/sim.CheckWith], which is much faster.
+// To test a single handler, call the machine on [NewRows].
 //
 // Every method fails the test if it cannot do its job, so call them from the test's own goroutine. The nodes'
 // warnings go to the test's output. The nodes stop, and their data is deleted, when the test ends.

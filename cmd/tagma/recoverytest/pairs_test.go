@@ -24,13 +24,13 @@ import (
 
 // machineProgram is a program, and how to write to its machine and to read what is there.
 type machineProgram struct {
-	name, dir, start string
-	write            func(ctx context.Context, x *client.Client, name string) error
-	read             func(ctx context.Context, x *client.Client) (names []string, err error)
+	name, dir string
+	write     func(ctx context.Context, x *client.Client, name string) error
+	read      func(ctx context.Context, x *client.Client) (names []string, err error)
 }
 
 var services = []machineProgram{
-	{"store", "cmd/tagma", "start",
+	{"store", "cmd/tagma",
 		func(ctx context.Context, x *client.Client, name string) error {
 			_, _, err := x.Put(ctx, kv.Put{Key: []byte(name), Value: []byte(name)})
 			return err
@@ -42,7 +42,7 @@ var services = []machineProgram{
 			}
 			return names, err
 		}},
-	{"ledger", "examples/ledger", "node",
+	{"ledger", "examples/ledger",
 		func(ctx context.Context, x *client.Client, name string) error {
 			_, err := x.Do(ctx, []byte("pay bank "+name+" 1 "+name))
 			return err
@@ -120,7 +120,7 @@ func (c *loss) check(err error) {
 	}
 }
 
-func (c *loss) start(id int) { c.StartCommand(id, c.cli.Command(c.service.start, c.NodeDir(id))) }
+func (c *loss) start(id int) { c.StartCommand(id, c.cli.Command("start", c.NodeDir(id))) }
 
 func (c *loss) run(nodes int, pair []int) {
 	var left []int

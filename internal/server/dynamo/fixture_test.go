@@ -18,6 +18,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
@@ -50,7 +51,7 @@ func startCluster(t testing.TB, settings map[string]string) *testcluster.Cluster
 func startClusterWith(t testing.TB, settings map[string]string, o node.Options) *testcluster.Cluster {
 	params, genesis := message.Defaults(), testcluster.Genesis(4)
 	params.Quiet = 10
-	genesis.Params, genesis.Settings, genesis.Demo = client.NewGenesisParams(params), settings, o.Behave != nil || o.ClockError != nil
+	genesis.Params, genesis.Settings, genesis.Demo = files.NewGenesisParams(params), settings, o.Behave != nil || o.ClockError != nil
 	return testcluster.Start(t, genesis, o)
 }
 

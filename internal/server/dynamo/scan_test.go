@@ -39,7 +39,7 @@ func startGroupsWithALiar(t *testing.T) *testcluster.Cluster {
 	const half = directory.Space / 2
 	params, genesis := message.Defaults(), testcluster.Genesis(8)
 	params.Quiet = 10
-	genesis.Params, genesis.Demo = client.NewGenesisParams(params), true
+	genesis.Params, genesis.Demo = files.NewGenesisParams(params), true
 	genesis.Groups = []files.GenesisGroup{
 		{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Ranges{{Hi: half}}},
 		{ID: 1, Nodes: []int{4, 5, 6, 3}, Ranges: directory.Ranges{{Lo: half, Hi: directory.Space}}},

@@ -25,6 +25,7 @@ func TestTree(t *testing.T) {
 	}{
 		{"parses", tree.Broken},
 		{"rooms", CheckRooms(tree)},
+		{"public", CheckPublic(tree)},
 		{"groups", CheckGroups(tree)},
 		{"file access", CheckFileAccess(tree)},
 		{"commands", CheckCommands(tree)},

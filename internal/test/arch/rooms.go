@@ -30,7 +30,7 @@ var layers = [][]string{
 	{"internal/tool/demo", "internal/tool/governance", "internal/tool/campaign", "internal/lab/mix"},
 	{"internal/tool/recovercmd", "internal/lab/live", "service/servicetest"},
 	{"internal/cli"},
-	{"recovercli", "service/servicecli"},
+	{"service/servicecli"},
 	{"cmd", "examples"},
 }
 

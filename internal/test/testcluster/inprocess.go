@@ -14,7 +14,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/launch"
-	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
@@ -24,7 +23,7 @@ import (
 // and one operator. A test may edit it before Create adds the keys and addresses.
 func Genesis(nodes int) *client.Genesis {
 	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().UTC().Format(time.RFC3339), Protocol: client.NewestProtocol(),
-		Clients: make([]string, 1), Operators: make([]string, 1), Params: client.NewGenesisParams(message.Defaults())}
+		Clients: make([]string, 1), Operators: make([]string, 1), Params: client.DefaultGenesisParams()}
 	for id := range nodes {
 		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id})
 	}

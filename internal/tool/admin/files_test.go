@@ -41,7 +41,7 @@ func FuzzProposalFile(f *testing.F) {
 // No file can make up the members against which its item is verified.
 func FuzzEvidenceFile(f *testing.F) {
 	key := auth.NewSigner(ed25519.NewKeyFromSeed(make([]byte, 32))).Public()
-	g := &client.Genesis{Format: 1, Protocol: 2, Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(message.Defaults()),
+	g := &client.Genesis{Format: 1, Protocol: 2, Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.DefaultGenesisParams(),
 		Nodes: []client.GenesisNode{{Key: key.String(), Address: "127.0.0.1:1"}}}
 	known, err := files.FirstDirectory(g, nil)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 func genesisOfFour() *client.Genesis {
-	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(message.Defaults())}
+	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.DefaultGenesisParams()}
 	for id, address := range []string{"a:1", "b:1", "c:1", "d:1"} {
 		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: directorytest.Signer(id).Public().String(), Address: address})
 	}

@@ -31,7 +31,7 @@ func (k Keys) OperatorDir() string {
 // where the cluster is known to admit it, and otherwise the client's.
 func (k Keys) ConnectionDir() string {
 	operator := k.OperatorDir()
-	dir, err := client.FindFolder(k.Dir)
+	dir, err := files.FindClient(k.Dir)
 	if err != nil || dir != operator && files.PreferOperator(operator, dir) && !k.sparesAgent(dir) {
 		return operator
 	}
@@ -71,7 +71,7 @@ func (k Keys) OperatorSigner(head *directory.Head) (files.Key, error) {
 // LacksClient reports whether Dir has no identity that may read data, but at most that
 // of an operator or a node.
 func (k Keys) LacksClient() bool {
-	dir, err := client.FindFolder(k.Dir)
+	dir, err := files.FindClient(k.Dir)
 	if err != nil {
 		return true
 	}
@@ -119,7 +119,7 @@ func (k Keys) Connect(o client.Options, use func(*Conn) error) error {
 	}
 	defer conn.Close()
 	err = use(conn)
-	if other, missing := client.FindFolder(k.Dir); missing == nil && other != o.Dir {
+	if other, missing := files.FindClient(k.Dir); missing == nil && other != o.Dir {
 		if errors.Is(err, client.ErrDenied) { // the operator was removed
 			o.Dir = other
 			return k.Connect(o, use)

@@ -18,7 +18,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -46,7 +45,7 @@ type Options struct {
 // Plan makes a genesis without keys for the given members and one client.
 func Plan(name string, demo bool, members []string) (*client.Genesis, error) {
 	g := &client.Genesis{Format: client.GenesisFormat, Name: name, Created: time.Now().UTC().Format(time.RFC3339),
-		Demo: demo, Clients: make([]string, 1), Operators: make([]string, 1), Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(message.Defaults())}
+		Demo: demo, Clients: make([]string, 1), Operators: make([]string, 1), Protocol: client.NewestProtocol(), Params: client.DefaultGenesisParams()}
 	for id, member := range members {
 		address, zone, _ := strings.Cut(member, "@")
 		host, port, err := net.SplitHostPort(address)

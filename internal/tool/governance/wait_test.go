@@ -9,13 +9,12 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
-	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
 func TestOnlyAnUpgradeIsToBeRepeatedAfterATimeout(t *testing.T) {
-	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(message.Defaults()),
+	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.DefaultGenesisParams(),
 		Nodes: []client.GenesisNode{{Key: directorytest.Signer(0).Public().String(), Address: testport.Address(t)}}}
 	conn, err := admin.Open(client.Options{Genesis: g, Key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))})
 	if err != nil {

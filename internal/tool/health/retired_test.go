@@ -16,7 +16,7 @@ import (
 
 // Node 2 has key 2 in epoch 0, key 50 in epoch 1, and key 51 from epoch 2 on. In epoch 3, only node 1 changes its key.
 func TestRetiredKeyIsToldFromAForgery(t *testing.T) {
-	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(message.Defaults())}
+	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.DefaultGenesisParams()}
 	for id, address := range []string{"a:1", "b:1", "c:1", "d:1"} {
 		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: directorytest.Signer(id).Public().String(), Address: address})
 	}

@@ -47,7 +47,7 @@ func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []dire
 	}
 	f.Groups = planner.Layout(f.Nodes, 4)
 	noError(t, f.Check())
-	s := &workcopy.State{Genesis: &client.Genesis{Name: "test", Protocol: protocol.V2, Params: client.NewGenesisParams(message.Defaults())},
+	s := &workcopy.State{Genesis: &client.Genesis{Name: "test", Protocol: protocol.V2, Params: client.DefaultGenesisParams()},
 		Directory: directory.NewCopy(f, nil, nil).Snapshot, Protocol: protocol.Newest}
 	state := message.Checkpoint{Seq: 1 << 20, Time: time.Now().UnixMilli(), Root: sha256.Sum256(nil)}
 	for _, g := range f.Groups {

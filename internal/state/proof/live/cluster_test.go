@@ -51,7 +51,7 @@ func newCluster(t *testing.T, size int, m machine.Machine) *cluster {
 	params := message.Defaults()
 	params.Quiet = 10
 	g := testcluster.Genesis(size)
-	g.Demo, g.Params = true, client.NewGenesisParams(params)
+	g.Demo, g.Params = true, files.NewGenesisParams(params)
 	g.Groups = []files.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything()}}
 	c := &cluster{Cluster: testcluster.Create(t, g), t: t, ctx: ctx, machine: m}
 	c.behave(nil)
