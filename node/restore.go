@@ -19,7 +19,7 @@ import (
 //	Replace   bool                     // allow a target that has data, or a backup of another cluster
 //	KeepAccess bool                    // keep the present users even if protected data then needs no login
 //	RestoreAccess bool                 // take the backup's users and roles in place of the present ones
-//	Cancel    bool                     // end an interrupted restore; unless it is staged, that leaves the target empty
+//	Cancel    bool                     // end an interrupted restore, and leave its target unchanged
 //	Propose   string                   // write a proposal to this new file, and change nothing
 //	Proposals []string                 // signed copies of that file
 //	DryRun    *RestoreDryRun           // unless nil, the target is only compared with the backup
@@ -29,9 +29,11 @@ type KeyspaceRestore = restore.KeyspaceRestore
 // RestoreDryRun makes [RestoreKeyspace] report what it would change, and change nothing. It needs the
 // key-value machine. Each field may be nil, and an error of one ends the run:
 //
-//	Key    func(effect RestoreEffect, key []byte) error // is told each key that would change
-//	Write  func(key, value []byte) error                // is told the values put since the backup, those of one key oldest first
-//	Schema func(stored []byte) error                    // is first told the schemas of a DynamoDB table, whose rows the others get
+//	Key    func(effect RestoreEffect, key []byte) error     // is told each key that would change
+//	Write  func(key, value []byte, expires time.Time) error // is told the values put since the backup, those of one key oldest first
+//	Schema func(stored []byte) error                        // is first told the schemas of a DynamoDB table, whose rows the others get
+//
+// expires is when the value's lease ends, and zero if it has none.
 type RestoreDryRun = restore.DryRun
 
 // RestoreEffect is what a restore does to one key.
@@ -57,8 +59,7 @@ const (
 //	Rights    string  // names the users and rights that the backup has and the target was not known to have
 //	Access    string  // says whose users a new target has got, if not the backup's
 //
-//	Staged      bool           // the target kept its data until all rows had arrived, as from protocol 4 on
-//	Unavailable time.Duration  // for at most which a staged restore then closed it; 0: unknown
+//	Unavailable time.Duration  // for at most which the switch closed the target; 0: unknown
 //
 //	PartialTransactions bool // the backup may hold a transaction in only some of its keyspaces
 //
@@ -70,7 +71,6 @@ const (
 //	HistoryCompacted bool // RestoreDryRun.Write may have missed values that were overwritten or deleted
 //
 //	Uncompared error // why the target's data could not be compared with the backup
-//	Unrecorded error // why the cluster's history may lack the end of the restore
 type RestoredKeyspace = restore.RestoredKeyspace
 
 // RestoreKeyspace verifies a backup and restores one keyspace or table of it into the running
@@ -82,8 +82,7 @@ type RestoredKeyspace = restore.RestoredKeyspace
 // of its original. Above a threshold of 1, reading those needs a Reader. A custom machine gets the backup's.
 //
 // If the error's outcome is unknown (see [client.Unknown]), the restore cancels itself unless all rows
-// have arrived or the call is repeated. Under protocol 3, the target instead refuses requests until
-// the same call is repeated, with or without Cancel. A table that was deleted, or has a new name,
+// have arrived or the call is repeated. A table that was deleted, or has a new name,
 // is listed by client.Tables only once its name is a key in the keyspace "KEYSPACE/tables".
 // A DynamoDB table returns with its TTL turned off.
 func RestoreKeyspace(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKeyspace, error) {

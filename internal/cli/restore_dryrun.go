@@ -18,7 +18,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
-	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/internal/tool/recovercmd"
@@ -133,8 +132,9 @@ func (a *app) previewRestore(ctx context.Context, cmd *cobra.Command, o client.O
 		r.DryRun.Schema = rows.addSchema
 	}
 	var x *node.RestoredKeyspace
-	run := func(write restorectx.SaveFunc) (err error) {
-		x, err = node.RestoreKeyspace(restorectx.WithSave(ctx, write), o, r)
+	run := func(write saveFunc) (err error) {
+		r.DryRun.Write = write
+		x, err = node.RestoreKeyspace(ctx, o, r)
 		return err
 	}
 	var err error
@@ -160,9 +160,12 @@ func (a *app) previewRestore(ctx context.Context, cmd *cobra.Command, o client.O
 	return a.tell(report, "%s", report.summary(save))
 }
 
+// saveFunc is the type of node.RestoreDryRun.Write.
+type saveFunc = func(key, value []byte, expires time.Time) error
+
 // saveRecords writes what fill produces to a new file for tagma load. The file appears only when it is
 // complete, because the restore that follows destroys the only other copy of its values.
-func saveRecords(ctx context.Context, path string, rows *changedRows, fill func(write restorectx.SaveFunc) error) (count int64, err error) {
+func saveRecords(ctx context.Context, path string, rows *changedRows, fill func(write saveFunc) error) (count int64, err error) {
 	outcome.Watch(ctx, path)
 	checkNew := func() error {
 		if _, err := os.Lstat(path); err == nil {

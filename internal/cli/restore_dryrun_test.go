@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 )
 
 // A command that is killed, as by SIGPIPE, leaves whatever is there while it runs.
@@ -18,7 +16,7 @@ func TestSavedValuesAppearOnlyWhenComplete(t *testing.T) {
 	dir, value := t.TempDir(), strings.Repeat("v", 10_000)
 	path := filepath.Join(dir, "later.jsonl")
 	for _, failure := range []error{io.ErrClosedPipe, nil} {
-		_, err := saveRecords(t.Context(), path, new(changedRows), func(write restorectx.SaveFunc) error {
+		_, err := saveRecords(t.Context(), path, new(changedRows), func(write saveFunc) error {
 			err := write([]byte("k"), []byte(value), time.Time{})
 			if info, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("the unfinished file has its name: %v, %v", info != nil, err)
@@ -36,7 +34,7 @@ func TestSavedValuesAppearOnlyWhenComplete(t *testing.T) {
 
 func TestSavedValuesReplaceNoFileThatAppearsMeanwhile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "later.jsonl")
-	_, err := saveRecords(t.Context(), path, new(changedRows), func(restorectx.SaveFunc) error { return os.WriteFile(path, []byte("other"), 0o600) })
+	_, err := saveRecords(t.Context(), path, new(changedRows), func(saveFunc) error { return os.WriteFile(path, []byte("other"), 0o600) })
 	if got := readText(t, path); err == nil || got != "other" {
 		t.Errorf("the file has %q: %v", got, err)
 	}

@@ -24,8 +24,6 @@ into the running cluster in --dir. This needs the approval of the operators, and
 the target has data. The target serves until all rows have arrived, and pauses for the
 switch; then its revision has jumped, and its watchers get an error. If the upload is
 interrupted, run the command again within 10 minutes, or the restore cancels itself.
-If the cluster's protocol version is too old for such an upload, the request for --yes says
-that the target is deleted first, and --cancel then leaves it empty.
 
 The target keeps its present users, roles and logins, and a copy made with --as gets the
 users and roles of its original. Those of the backup return only with --restore-access, or
@@ -121,12 +119,9 @@ func (a *app) tellRestoredKeyspace(ctx context.Context, cmd *cobra.Command, r no
 		report.State = governance.Proposed
 		return a.tell(report, "%s\nwrote %s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %s",
 			x.Command, r.Propose, x.Threshold, shell.Word(r.Propose))
-	case r.Cancel && x.Staged:
-		report.State = "cancelled"
-		return a.tell(report, "cancelled the restore of %s, which is unchanged", what)
 	case r.Cancel:
 		report.State = "cancelled"
-		return a.tell(report, "cancelled the restore of %s, which is empty, because a restore deletes its target first; to fill it, repeat the command without --cancel, or restore another backup", what)
+		return a.tell(report, "cancelled the restore of %s, which is unchanged", what)
 	case r.Table != "":
 		a.listRestoredTable(ctx, cmd, cmp.Or(r.As, r.Table))
 	}
@@ -153,26 +148,18 @@ func restoreNotes(r node.KeyspaceRestore, x *node.RestoredKeyspace) (notes []str
 		notes = append(notes, fmt.Sprintf("warning: the cluster has recorded a later backup than %s, of %s; that is normal if you chose an older backup, but if you expected the newest, somebody may have deleted it",
 			x.Backup, time.UnixMilli(x.LaterBackup).UTC().Format(time.RFC3339)))
 	}
-	if x.Rights != "" && !r.Cancel {
+	if x.Rights != "" {
 		notes = append(notes, "warning: the restore includes "+x.Rights)
 	}
 	if x.Access != "" {
 		notes = append(notes, x.Access)
 	}
-	if !r.Cancel {
-		notes = append(notes, x.TableNotes...)
-	}
+	notes = append(notes, x.TableNotes...)
 	if x.Uncompared != nil {
 		notes = append(notes, "warning: the target was not compared with the backup, so it may lose its history although no key changes: "+oneLine(x.Uncompared.Error()))
 	}
 	if r.Propose != "" && x.Unchanged {
 		notes = append(notes, "warning: the target already has the keys and values of this backup; to undo an earlier change, name an older one")
-	}
-	if r.Propose != "" && !x.Staged {
-		notes = append(notes, "warning: until the cluster is upgraded, a restore deletes its target before it loads the backup, even if you cancel it")
-	}
-	if x.Unrecorded != nil {
-		notes = append(notes, "warning: the restore has ended, but `tagma events` may not show that: "+oneLine(x.Unrecorded.Error()))
 	}
 	return notes
 }

@@ -32,10 +32,9 @@ func (c *cluster) interruptRestoreAt(bytes int64, r node.KeyspaceRestore) {
 	}
 }
 
-// It is about protocol 3, whose restore deletes its target first.
 func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 	testenv.FullTier(t)
-	c := newCluster(t, 6, func(g *client.Genesis) { twoGroups(g); protocol3(g); g.Operators = make([]string, 2) })
+	c := newCluster(t, 6, func(g *client.Genesis) { twoGroups(g); g.Operators = make([]string, 2) })
 	x, values := c.client("old"), map[int][]byte{}
 	shop := x.Keyspace(inSecond)
 	c.putRandom(shop, mathrand.Perm(1500), values)
@@ -60,10 +59,9 @@ func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 			}
 		}
 	}()
-	c.exits(2, "even if you cancel it; choose another name with --as, or add --yes", "restore series --keyspace "+inSecond)
+	c.exits(2, "have arrived; choose another name with --as, or add --yes", "restore series --keyspace "+inSecond)
 	c.exits(1, "has no keyspace", "restore series --keyspace absent")
 	c.interruptRestore(node.KeyspaceRestore{Backup: "series", Keyspace: inSecond})
-	c.exits(0, "being restored", "keyspace ls")
 	c.tagma("keyspace move " + inSecond + " 0 --wait")
 	c.exits(0, `"resumed":true`, "restore series -w json --keyspace "+inSecond)
 	c.requireValues(shop, values)
@@ -76,13 +74,9 @@ func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 	}
 	c.requireCounter(x, alsoInSecond, 3, 3)
 
-	c.interruptRestore(node.KeyspaceRestore{Backup: "series", Keyspace: inSecond, As: inFirst})
-	c.tagma("keyspace delete " + inFirst + " --yes")
-	c.requireValues(x.Keyspace(inFirst), nil)
-
 	c.interruptRestore(node.KeyspaceRestore{Backup: "series", Keyspace: client.DefaultKeyspace, Table: "orders", As: "copy"})
-	c.exits(0, `cancelled the restore of table "copy", which is empty`, "restore series --table orders --as copy --cancel")
-	c.exits(1, "no unfinished restore of this backup; give the backup and the names of the interrupted command; `tagma events`", "restore series --table orders --as copy --cancel")
+	c.exits(0, `cancelled the restore of table "copy", which is unchanged`, "restore series --table orders --as copy --cancel")
+	c.exits(1, "no running restore; give the names of the interrupted command", "restore series --table orders --as copy --cancel")
 	if _, err := x.Table(t.Context(), "copy"); !errors.Is(err, client.ErrNoTable) {
 		t.Errorf("a cancelled table opens with %v", err)
 	}
@@ -94,7 +88,6 @@ func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 	c.exits(0, "copy\norders", "table ls")
 	c.exits(0, `copy/" was cancelled`, "events --kind recovery")
 	c.exits(0, `orders/" finished`, "events --kind recovery")
-	c.cancelAfterTheHome()
 	c.recreateAfterTheApproval(x)
 }
 
@@ -121,27 +114,16 @@ func (c *cluster) approveRestore(line, file string) {
 	c.tagma("proposal submit " + file)
 }
 
-// cancelAfterTheHome cancels a restore that has deleted a table's home, and none of its shards.
-func (c *cluster) cancelAfterTheHome() {
-	const line = "restore series --table orders --as copy"
-	c.approveRestore(line+" --restore-access", "copy.txt")
-	c.interruptRestoreAt(0, node.KeyspaceRestore{Backup: "series", Keyspace: client.DefaultKeyspace, Table: "orders", As: "copy"})
-	c.exits(0, "cancelled", line+" --cancel")
-	if listed := c.exits(0, "", "keyspace ls --all"); strings.Contains(listed, "/copy/") {
-		c.Errorf("a cancelled table has left shards:\n%s", listed)
-	}
-}
-
 // recreateAfterTheApproval requires that a restore leaves no shards without a table.
 func (c *cluster) recreateAfterTheApproval(x *client.Client) {
 	const line = "restore series --table orders --as later"
 	c.approveRestore(line+" --restore-access", "later.txt")
 	_, err := x.CreateTable(c.Context(), "later", client.TableOptions{})
 	c.check(err)
-	c.exits(1, "was created again or has split", line)
-	c.check(x.DeleteTable(c.Context(), "later"))
-	c.tagma(line)
+	before := c.shardsOf("later")
+	c.tagma(line + " --restore-access")
 	c.requireSavedTable(x, "later")
+	c.awaitGone("old", before)
 }
 
 // requireSavedTable requires the table's keys, and that they are still protected.

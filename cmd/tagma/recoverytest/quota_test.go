@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
@@ -15,19 +14,17 @@ import (
 
 func TestQuotaOfATableOutlivesItsCluster(t *testing.T) {
 	testenv.FullTier(t)
-	c := newCluster(t, 6, func(g *client.Genesis) { twoGroups(g); protocol3(g) })
+	c := newCluster(t, 6, twoGroups)
 	const set = "config set quota:default/tables/t/* "
 	await := func(code int, text, line string) {
 		t.Helper()
 		testcluster.Await(t, func() error { return c.cli.Run(strings.Fields(line)...).Check(code, text) })
 	}
 	c.exits(2, "one final *", "config set quota: 1MiB")
-	c.exits(1, "needs protocol version 4", set+"1MiB")
 	c.tagma("table create t --shards 8")
 	for _, key := range strings.Fields("a b c d e f g h") {
 		c.tagma("put --table t " + key + " " + strings.Repeat("v", 64<<10))
 	}
-	await(0, "", "upgrade --yes")
 	c.tagma(set + "500KiB")
 	c.tagma("config set quota:* 1GiB")
 	await(1, "`tagma config set 'quota:default/tables/t/*' SIZE`", "put --table t k v")

@@ -124,10 +124,7 @@ func (c *cluster) access(x *client.Client, ops ...kv.Access) {
 
 func TestRestoreOfAKeyspaceWithUsers(t *testing.T) {
 	testenv.FullTier(t)
-	underBothRestores(t, restoreWithUsers)
-}
-
-func restoreWithUsers(t *testing.T, c *cluster) {
+	c := newCluster(t, 1, func(*client.Genesis) {})
 	x := c.client("old")
 	root, own := x.As(kv.Root), kv.Secret{Key: c.signer("client").Public()}
 	password, err := client.NewSecret(t.Context(), "secret")
@@ -157,9 +154,6 @@ func restoreWithUsers(t *testing.T, c *cluster) {
 	c.exits(0, "counter\ndefault", "get counter --user root")
 	requireRead("", kv.CodeNoUser)
 	requireRead("bob", kv.CodeDenied)
-	if left := c.glob("old/operator/kept-*"); len(left) > 0 {
-		t.Errorf("%v is left", left)
-	}
 
 	c.exits(0, `user "ann"`, "restore monday --keyspace default --yes --restore-access")
 	requireRead("ann", kv.CodeNotLoggedIn)
@@ -177,7 +171,7 @@ func restoreWithUsers(t *testing.T, c *cluster) {
 
 func TestRestoreLosesNoLastCopy(t *testing.T) {
 	testenv.FullTier(t)
-	c := newCluster(t, 1, protocol3)
+	c := newCluster(t, 1, func(*client.Genesis) {})
 	c.tagma("put k precious")
 	c.tagma("put k saved")
 	c.tagma("backup series --incremental")
@@ -189,7 +183,7 @@ func TestRestoreLosesNoLastCopy(t *testing.T) {
 		t.Errorf("the request for --yes is: %s", told)
 	}
 
-	c.interruptRestore(node.KeyspaceRestore{Backup: "series", Keyspace: "default"})
+	c.beginDeleteFirst("default").load("default")
 	c.exits(0, `restore of keyspace "default" is unfinished`, "status")
 	c.exits(4, `restore of keyspace "default" is unfinished`, "doctor")
 	c.exits(0, `lacks "default"`, "backup series --incremental")
@@ -201,7 +195,7 @@ func TestRestoreLosesNoLastCopy(t *testing.T) {
 		t.Error("a dry run has written the lock")
 	}
 	c.exits(0, "keeping 000001", "backup prune series --keep 1")
-	c.tagma("restore " + first + " --keyspace default")
+	c.tagma("restore " + first + " --keyspace default --yes")
 	c.exits(0, "saved", "get k")
 
 	c.tagma("put k newest")
@@ -259,20 +253,4 @@ func (c *cluster) requireJunkFound(backup, path string) {
 		c.Errorf("junk in %s is accepted", path)
 	}
 	c.check(os.WriteFile(path, intact, 0o600))
-}
-
-// The run that deletes the target must save its users, although it has not submitted the approval itself.
-func TestKeptAccessSurvivesADeleteFirstRestoreThatWasApprovedEarlier(t *testing.T) {
-	testenv.FullTier(t)
-	c := newCluster(t, 1, func(g *client.Genesis) { protocol3(g); g.Operators = make([]string, 2) })
-	c.tagma("put k saved")
-	c.tagma("backup monday")
-	c.tagma("put k later")
-	c.tagma("role add clerk")
-	const line = "restore monday --keyspace default --keep-access"
-	c.approveRestore(line, "restore.txt")
-	c.interruptRestoreAt(0, node.KeyspaceRestore{Backup: "monday", Keyspace: "default", KeepAccess: true})
-	c.exits(0, `"resumed":true`, line+" -w json")
-	c.exits(0, "saved", "get k")
-	c.exits(0, "clerk", "role list")
 }

@@ -27,8 +27,7 @@ type rollback struct {
 	name string
 	apps []appKind
 	// nodes is 1 or 4 for a cluster of one group. With 8, nodes 4 to 7 are group 1, which has the data.
-	nodes    int
-	protocol int // 0 is the newest
+	nodes int
 
 	absent   string       // a node that is down during the saved part, so that all others have it
 	boundary func(*trial) // runs between the two parts
@@ -67,8 +66,6 @@ var rollbacks = []rollback{
 		commands: []string{"restore monday --keyspace a --yes"}, noRights: keepsUsers},
 	{name: "restore of a deleted keyspace", apps: bothMachines, nodes: 1, boundary: backUp,
 		commands: []string{"keyspace delete a --yes", "restore monday --keyspace a --yes"}},
-	{name: "restore that deletes first", apps: []appKind{keyspaceApp}, nodes: 1, protocol: 3, boundary: backUp,
-		commands: []string{"restore monday --keyspace a --yes"}, noRights: keepsUsers},
 	{name: "restore of a table", apps: []appKind{tableApp}, nodes: 1, boundary: backUp,
 		commands: []string{"restore monday --keyspace a --table orders --yes"}, noRights: keepsUsers},
 	{name: "restore of a snapshot", apps: []appKind{keyspaceApp}, nodes: 1,
@@ -191,9 +188,6 @@ var (
 
 func newTrial(t *testing.T, row rollback, kind appKind) *trial {
 	c := createCluster(t, row.nodes, func(g *client.Genesis) {
-		if row.protocol != 0 {
-			g.Protocol = row.protocol
-		}
 		if row.nodes == 8 {
 			twoGroups(g)
 			g.Groups[1] = files.GenesisGroup{ID: 1, Nodes: []int{4, 5, 6, 7}, Ranges: directory.Ranges{{Lo: directory.Space / 2, Hi: directory.Space}}}

@@ -15,21 +15,11 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
-
-func protocol3(g *client.Genesis) { g.Protocol = protocol.V3 }
-
-// underBothRestores runs a test on one node, with restores that delete first and with staged ones.
-func underBothRestores(t *testing.T, test func(*testing.T, *cluster)) {
-	t.Parallel()
-	t.Run("protocol 3", func(t *testing.T) { test(t, newCluster(t, 1, protocol3)) })
-	t.Run("staged", func(t *testing.T) { test(t, newCluster(t, 1, func(*client.Genesis) {})) })
-}
 
 // restoreWith calls event once, when the restore's progress first meets a condition. It may interrupt the restore.
 // Only a restore under the original name has --yes.
@@ -193,20 +183,16 @@ func TestStagedRestoreOfATableBesideTransfers(t *testing.T) {
 	b.beside(saved, func() { c.tagma(line + " --yes --dir new") })
 }
 
-func TestStagedRestoreAfterAnUpgrade(t *testing.T) {
+func TestStagedRestoreOfAKeyspace(t *testing.T) {
 	testenv.FullTier(t)
-	c := newCluster(t, 1, func(g *client.Genesis) { protocol3(g); g.Operators = make([]string, 2) })
+	c := newCluster(t, 1, func(g *client.Genesis) { g.Operators = make([]string, 2) })
 	c.tagma("put k precious")
 	c.tagma("put k saved")
 	c.tagma("backup monday")
 	c.tagma("put k later")
 	const line = "restore monday --keyspace default"
 	r := node.KeyspaceRestore{Backup: "monday", Keyspace: "default"}
-	c.exits(0, "deletes its target before it loads", line+" --propose early.txt -w json")
 	c.interruptRestoreAt(0, r)
-	for _, flags := range []string{"", "-w json", "--propose upgrade.txt -w json", "--yes"} {
-		c.exits(0, "a lease loses its keys of other routes", "upgrade "+flags)
-	}
 	c.exits(0, `"resumed":true`, line+" -w json")
 	c.exits(0, "saved", "get k")
 	c.exits(0, "nothing was restored", line)
@@ -322,22 +308,4 @@ func TestResumedUploadNeedsNoSpaceForItsPages(t *testing.T) {
 			c.exits(0, "saved", "get k")
 		})
 	}
-}
-
-// The approval has the backup's users, so it does not cover the pages of --keep-access.
-func TestKeptAccessIsStagedBesideAnUnusedDeleteFirstApproval(t *testing.T) {
-	testenv.FullTier(t)
-	c := newCluster(t, 1, func(g *client.Genesis) { protocol3(g); g.Operators = make([]string, 2) })
-	c.tagma("put k saved")
-	c.tagma("backup monday")
-	c.tagma("put k later")
-	c.tagma("role add clerk")
-	const line = "restore monday --keyspace default"
-	c.approveRestore(line+" --restore-access", "unused.txt")
-	c.tagma("upgrade --yes")
-	c.exits(1, "add --keep-access", line)
-
-	c.interruptRestoreAt(0, node.KeyspaceRestore{Backup: "monday", Keyspace: "default", KeepAccess: true})
-	c.exits(0, "which is unchanged", line+" --keep-access --cancel")
-	c.exits(0, "later", "get k")
 }

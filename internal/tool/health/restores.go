@@ -13,7 +13,8 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
-// Restore is a keyspace, or the home of a table, whose restore is running or was interrupted.
+// Restore is a keyspace, or the home of a table, that an unfinished directory.RestoreKeyspaces has left hidden.
+// No command of this build begins one, but it outlasts an upgrade. A staged restore replaces it.
 type Restore string
 
 func (r Restore) String() string {

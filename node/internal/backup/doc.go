@@ -5,7 +5,7 @@
 //   - [Write] stores any certified state, such as that of a stopped node from [OfNode]. If it is
 //     encrypted or goes to a bucket, its directory becomes the one archive of a series.
 //   - [Open] verifies a backup of any format, and yields its state.
-//   - [Present] and [BetweenTransactions] lend a backup's download and its holds to a restore.
+//   - [Present] lends a backup's download to a restore.
 //
 // Only a state that quorums have certified becomes a backup, and Open compares every row with
 // those certificates.

@@ -294,7 +294,7 @@ func (x *increment) seedGroup(ctx context.Context, c *series.Chain, dir string) 
 	if s.selection != nil {
 		store.selection = s.selection
 		s.uncached = store.with(func(e *engine.Engine) error {
-			err := s.selection.Seed(ctx, e)
+			err := s.selection.Seed(e)
 			s.entries = int(e.Trees().Rows())
 			return err
 		})

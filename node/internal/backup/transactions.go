@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -56,23 +55,6 @@ func (c *runningCluster) copyCut(ctx context.Context, s *directory.Snapshot, dir
 		return m.slots, err
 	})
 	return m, err
-}
-
-// BetweenTransactions calls act once, if possible while some groups hold transactions back. It reports
-// whether none of them has had a lock meanwhile. Without the backup right, it cannot tell.
-func BetweenTransactions(ctx context.Context, cluster *remote.Cluster, s *directory.Snapshot, groups []*directory.Group, act func() error) (proven bool, err error) {
-	const patience = 2 * time.Second // other keyspaces of the groups wait too
-	c := &runningCluster{Cluster: cluster}
-	k := &cut{ask: c.holdParts, directory: s, groups: groups, patience: patience}
-	if !s.Policy.MayBackUp(c.Identity.Key()) || k.begin(ctx) != nil {
-		k.end(ctx)
-		return false, act()
-	}
-	defer k.end(ctx)
-	if err := act(); err != nil {
-		return false, err
-	}
-	return k.confirm(ctx) == nil, nil
 }
 
 func (c *runningCluster) holdParts(ctx context.Context, group uint64, op *control.HoldParts) (r control.Held, _ error) {

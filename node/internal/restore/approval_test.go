@@ -18,8 +18,8 @@ func TestConfirmationPutsEachAdviceAfterItsReason(t *testing.T) {
 	const want = `this restores backup monday of 1970-01-01T00:00:00Z, and with it user "ann". To keep the present users and roles instead, leave out --restore-access. ` +
 		`The cluster has recorded a later backup, of 1970-01-01T00:01:00Z. ` +
 		`The backup may equal the present data: the two were not compared, because the disk is full. ` +
-		`The table "invoices" of keyspace "sales" has data, which the restore deletes for good with all its history at once`
-	if cause, next := advice.Split(x.askToConfirm(wire.Digest{}, "at once")); cause != want || next != "choose another name with --as, or add --yes" {
+		`The table "invoices" of keyspace "sales" has data, which the restore deletes for good with all its history once all rows of the backup have arrived`
+	if cause, next := advice.Split(x.askToConfirm(wire.Digest{})); cause != want || next != "choose another name with --as, or add --yes" {
 		t.Errorf("got  %s; %s\nwant %s", cause, next, want)
 	}
 }

@@ -1,17 +1,14 @@
 package restore
 
 import (
-	"bytes"
 	"fmt"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/storage"
-	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -107,15 +104,4 @@ func TestAccessHashCoversLoginsButNotTokens(t *testing.T) {
 			t.Errorf("row %x: want covered = %t", key, covered)
 		}
 	}
-}
-
-func FuzzKeptAccess(f *testing.F) {
-	f.Add(codec.Encode(&keptAccess{{keyspace: "shop", head: make([]byte, maxHead), rows: control.RestorePage{{Key: []byte{tagRules}}}}}))
-	f.Fuzz(func(t *testing.T, raw []byte) {
-		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _ = codec.Decode(b, new(keptAccess)) })
-		var all keptAccess
-		if codec.Decode(raw, &all) == nil && !bytes.Equal(codec.Encode(&all), raw) {
-			t.Errorf("%x has a second encoding", raw)
-		}
-	})
 }

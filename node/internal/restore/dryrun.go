@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/machineid"
-	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -46,8 +45,9 @@ const (
 type DryRun struct {
 	// Key is told each key that the restore would change, in no particular order.
 	Key func(effect Effect, key []byte) error
-	// Write is told the values that were put since the backup, those of one key oldest first.
-	Write func(key, value []byte) error
+	// Write is told the values that were put since the backup, those of one key oldest first. expires is when
+	// the value's lease ends. It is zero for a value without a lease, and has passed if the lease has ended.
+	Write func(key, value []byte, expires time.Time) error
 	// Schema is called first, with the stored schema of the present table and then that of the backup, for each
 	// that is a DynamoDB table. Key and Write get the rows of such a table, and not its items.
 	Schema func(stored []byte) error
@@ -72,7 +72,7 @@ func (p *preparation) dryRun(ctx context.Context) error {
 			return err
 		}
 		p.result.Unchanged = p.changesNothing()
-		d := newDifference(ctx, *p.DryRun)
+		d := &difference{key: p.DryRun.Key, save: p.DryRun.Write}
 		if d.saved, err = openDataset(p.saved.rows, string(p.command.Source), p.command.Table); err != nil {
 			return err
 		}
@@ -114,18 +114,10 @@ func (p *preparation) groupsOfTarget(ctx context.Context, s *directory.Snapshot)
 
 // difference reports how a dataset has changed since a backup.
 type difference struct {
-	key              func(Effect, []byte) error // may be nil
-	save             restorectx.SaveFunc        // may be nil
+	key              func(Effect, []byte) error                       // may be nil
+	save             func(key, value []byte, expires time.Time) error // may be nil
 	saved, present   *dataset
 	historyCompacted bool // some of the writes since the backup may be missing
-}
-
-func newDifference(ctx context.Context, r DryRun) *difference {
-	d := &difference{key: r.Key, save: restorectx.Save(ctx)}
-	if d.save == nil && r.Write != nil {
-		d.save = func(key, value []byte, _ time.Time) error { return r.Write(key, value) }
-	}
-	return d
 }
 
 // tellSchemas calls DryRun.Schema, which may be nil.

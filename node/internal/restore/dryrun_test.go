@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/state/storage"
-	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -45,16 +44,16 @@ func datasetOf(table shard.Table, leaves map[shard.Place]machine.Rows) *dataset 
 // describeDifference returns the effects in alphabetical order, and then the writes in theirs.
 func describeDifference(t *testing.T, saved, present *dataset) string {
 	var effects, writes []string
-	d := newDifference(t.Context(), DryRun{
-		Key: func(effect Effect, key []byte) error {
+	d := &difference{
+		key: func(effect Effect, key []byte) error {
 			effects = append(effects, fmt.Sprintf("%s %s", effect, key))
 			return nil
 		},
-		Write: func(key, value []byte) error {
+		save: func(key, value []byte, _ time.Time) error {
 			writes = append(writes, fmt.Sprintf("%s=%s", key, value))
 			return nil
 		},
-	})
+	}
 	d.saved, d.present = saved, present
 	if err := d.report(t.Context()); err != nil {
 		t.Fatal(err)
@@ -107,12 +106,12 @@ func TestSavedValueKeepsItsExpiryAfterACompaction(t *testing.T) {
 		kv.Machine{}.Execute(present, machine.Call{Protocol: machine.ProtocolOf(present), Time: granted, Op: op.Encode()})
 	}
 	var keys string
-	d := newDifference(restorectx.WithSave(t.Context(), func(key, _ []byte, expires time.Time) error {
+	d := &difference{save: func(key, _ []byte, expires time.Time) error {
 		if keys += string(key); !expires.Equal(time.UnixMilli(granted).Add(time.Hour)) {
 			t.Errorf("key %s expires at %v", key, expires)
 		}
 		return nil
-	}), DryRun{})
+	}}
 	d.saved = datasetOf(shard.Table{}, map[shard.Place]machine.Rows{{}: rowsAfter(t, "")})
 	d.present = datasetOf(shard.Table{}, map[shard.Place]machine.Rows{{}: present})
 	if err := d.report(t.Context()); err != nil || keys != "ab" || !d.historyCompacted {

@@ -158,12 +158,12 @@ func (p *preparation) editDynamoDB() error {
 		if err != nil {
 			return err
 		}
-		if t.schema.Deleting && isDropped(rows) && !p.Cancel {
+		if t.schema.Deleting && isDropped(rows) {
 			return advice.Refuse("use an earlier backup, which `tagma backup ls` lists", "the backup was taken during the deletion of table %q, and lacks some of its shards", p.Table)
 		}
 	}
 	p.plan.edits, p.stopsDeletions = rowEdits{}, t.deletesItems()
-	t.addEdits(p.plan.edits, !p.saved.state.Partial && !p.plan.undated)
+	t.addEdits(p.plan.edits, !p.saved.state.Partial)
 	p.result.TableNotes = t.notes(p.targetName())
 	return nil
 }

@@ -3,14 +3,10 @@ package restore
 import (
 	"context"
 	"errors"
-	"os"
 
-	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/backup"
-	"github.com/tagma-db/tagma/node/internal/remote"
 )
 
 // CountSaved returns the number of keys in keyspaces of a backup, as a restore of them reads them.
@@ -36,34 +32,4 @@ func CountSaved(dir, work string, names ...string) (counts []int64, err error) {
 		counts = append(counts, r.Reply.(kv.RangeReply).Count)
 	}
 	return counts, nil
-}
-
-// BeginWithLogins leaves the restore of a keyspace unfinished, with the plan of release ac287e0: all saved rows.
-func BeginWithLogins(ctx context.Context, o client.Options, dir, work, name string) (err error) {
-	s, err := backup.Open(ctx, nil, dir)(work)
-	if err != nil {
-		return err
-	}
-	x := &keyspaceRestore{wasEmpty: true, command: &directory.RestoreKeyspaces{Source: []byte(name), Target: []byte(name), Cluster: s.Genesis.ID()}}
-	if x.cluster, err = remote.Dial(o); err != nil {
-		return err
-	}
-	defer x.cluster.Conn.Close()
-	if x.plan.spool, err = os.CreateTemp(work, ""); err != nil {
-		return err
-	}
-	ctx, interrupt := context.WithCancel(ctx)
-	defer interrupt()
-	x.upload = &upload{cluster: x.cluster, plan: &x.plan, progress: func(_, _ int64) { interrupt() }}
-	p := &preparation{keyspaceRestore: x, saved: savedKeyspaces{state: s}}
-	defer func() { err = errors.Join(err, p.saved.close(), x.plan.spool.Close()) }()
-	if err := p.makePlan(ctx, nil); err != nil {
-		return err
-	}
-	d := &deleteFirstDriver{keyspaceRestore: x}
-	id, err := d.approve(ctx, x.upload.directory)
-	if err == nil && d.replaceTarget(ctx, id) == nil {
-		err = errors.New("the restore has finished")
-	}
-	return err
 }

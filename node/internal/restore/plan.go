@@ -19,9 +19,9 @@ import (
 	"github.com/tagma-db/tagma/machine"
 )
 
-// signablePageBytes leaves room for the rest of a request that OpenSSH's agent signs before protocol 5. It must
-// not change, because the operators approve the digests of the pages, and may have done so with an earlier release.
-const signablePageBytes = 247 << 10
+// pageBytes bounds a page. It must not change, because the operators approve the digests of the pages, and may have
+// done so with another release.
+const pageBytes = 247 << 10
 
 // restorePlan is the pages that some keyspaces of a verified backup become.
 type restorePlan struct {
@@ -29,13 +29,10 @@ type restorePlan struct {
 	spool     *os.File           // has the pages
 	bytes     int64              // of all pages
 	kind      machineid.Kind     // of the machine that gets the rows
-	signable  bool               // no page exceeds signablePageBytes; else they are cut as release v0.3 does
-	undated   bool               // the target's protocol version records no timestamps
 	access    accessFilter       // with nil, each keyspace gets its saved rows
 
 	edits rowEdits // of a DynamoDB table's shards, by their names in the backup; may be nil
 
-	ordered bool // it has a table whose shards are in key order
 }
 
 // An accessFilter returns what a keyspace gets in place of its saved rows. It decides which users,
@@ -95,13 +92,8 @@ func (p *restorePlan) read(page plannedPage) ([]byte, error) {
 }
 
 // vacancyMarker is the first of the rows with which the key-value machine skips deleted keys
-// (kv/vacancy.go). A restore leaves them out: a target of protocol 3 would not keep them up to date,
-// and they would hide its new keys after an upgrade.
+// (kv/vacancy.go). A restore leaves them out. Like pageBytes, that decides the digests of the pages.
 var vacancyMarker = []byte{61, 0}
-
-// timeTags begin the key-value machine's timestamps and lineage (kv/timestamps.go, kv/lineage.go). A target before
-// protocol 8 must not get them: it would not keep them up to date, and after an upgrade they would misdate its changes.
-var timeTags = []byte{15, 16, 17}
 
 // add plans a keyspace with some rows. edit, unless it is nil, returns the value for each.
 func (p *restorePlan) add(ctx context.Context, name string, rows machine.Rows, edit func(key, value []byte) []byte) error {
@@ -112,11 +104,7 @@ func (p *restorePlan) add(ctx context.Context, name string, rows machine.Rows, e
 	}
 	marker, hasVacancies := rows.Get(vacancyMarker)
 	hasVacancies = hasVacancies && len(marker) == 0 && p.kind != machineid.Custom
-	dropsTimes := p.undated && p.kind == machineid.KeyValue
 	source(func(key, value []byte) bool {
-		if dropsTimes && len(key) > 0 && slices.Contains(timeTags, key[0]) {
-			return true
-		}
 		if hasVacancies && bytes.HasPrefix(key, vacancyMarker[:1]) {
 			return true
 		}
@@ -146,12 +134,9 @@ type pageWriter struct {
 
 func (w *pageWriter) add(key, value []byte) {
 	const rowBytes = 16 // besides its key and value
-	partBytes := control.RestorePageBytes
-	if w.plan.signable {
-		partBytes = signablePageBytes - rowBytes - min(len(key), control.MaxRestoreKey)
-		if w.size+len(value) > partBytes {
-			w.endPage()
-		}
+	partBytes := pageBytes - rowBytes - min(len(key), control.MaxRestoreKey)
+	if w.size+len(value) > partBytes {
+		w.endPage()
 	}
 	for more := true; more; {
 		part := value[:min(len(value), partBytes)]

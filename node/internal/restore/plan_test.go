@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -66,13 +65,7 @@ func loaded(t *testing.T, p *restorePlan) map[string]map[string][]byte {
 }
 
 func TestRowsOfAnySizeFitInPages(t *testing.T) {
-	t.Run("released", func(t *testing.T) { rowsOfAnySize(t, false) })
-	t.Run("signable", func(t *testing.T) { rowsOfAnySize(t, true) })
-}
-
-func rowsOfAnySize(t *testing.T, signable bool) {
 	b, p, want := memoryBackup{}, newPlan(t), map[string][]byte{}
-	p.signable = signable
 	for i, size := range []int{0, 1, control.RestorePageBytes - 100, control.RestorePageBytes, control.RestorePageBytes + 1, 3 << 19, 7, 100 << 10, 100 << 10} {
 		key := fmt.Sprint("row", i) + string(make([]byte, i%2*(control.MaxRestoreKey-4)))
 		want[key] = bytes.Repeat([]byte{byte(i)}, size)
@@ -87,15 +80,15 @@ func rowsOfAnySize(t *testing.T, signable bool) {
 			t.Errorf("%.4s has %d bytes, want %d", key, len(have), len(value))
 		}
 	}
-	if signable && slices.ContainsFunc(p.keyspaces[0].pages, func(page plannedPage) bool { return page.size > signablePageBytes }) {
-		t.Error("a page is too large for an SSH agent")
+	if slices.ContainsFunc(p.keyspaces[0].pages, func(page plannedPage) bool { return page.size > pageBytes }) {
+		t.Error("a page is too large")
 	}
 }
 
 func TestRenamedTableKeepsTheTreeOfItsShards(t *testing.T) {
 	table := shard.Table{Home: "shop/tables/orders/", ID: "abcdefghijkl", Roots: 3}
 	b, p := memoryBackup{}, newPlan(t)
-	kv.Machine{}.Execute(b.keyspace(table.Home), machine.Call{Protocol: 3,
+	kv.Machine{}.Execute(b.keyspace(table.Home), machine.Call{Protocol: protocol.Newest,
 		Op: kv.Put{Key: []byte("descriptor"), Value: []byte(`{"format":2,"id":"abcdefghijkl","shards":3}`)}.Encode()})
 	var grow func(name string, h shard.Header)
 	grow = func(name string, h shard.Header) {
@@ -128,24 +121,21 @@ func TestRenamedTableKeepsTheTreeOfItsShards(t *testing.T) {
 	}
 }
 
-func TestRestoreIntoProtocol3HidesNoLaterKey(t *testing.T) {
+func TestRestoreLeavesOutVacancies(t *testing.T) {
 	b, p, all := memoryBackup{}, newPlan(t), kv.Prefix([]byte("k"))
-	do := func(keyspace string, version int, op kv.Op) []byte {
-		return kv.Machine{}.Execute(b.keyspace(keyspace), machine.Call{Protocol: version, Op: op.Encode()})
+	do := func(keyspace string, op kv.Op) []byte {
+		return kv.Machine{}.Execute(b.keyspace(keyspace), machine.Call{Protocol: protocol.Newest, Op: op.Encode()})
 	}
 	for i := range 100 {
-		do("saved", protocol.Newest, kv.Put{Key: fmt.Append(nil, "k", i)})
+		do("saved", kv.Put{Key: fmt.Append(nil, "k", i)})
 	}
-	do("saved", protocol.Newest, kv.DeleteRange{Interval: all})
+	do("saved", kv.DeleteRange{Interval: all})
 	if err := p.add(t.Context(), "target", b.keyspace("saved"), nil); err != nil {
 		t.Fatal(err)
 	}
-	for key, value := range loaded(t, p)["target"] {
-		b.keyspace("target").Set([]byte(key), value)
-	}
-	do("target", protocol.V3, kv.Put{Key: []byte("k30")})
-	if r, err := kv.DecodeResult(do("target", protocol.Newest, kv.Range{Interval: all})); err != nil || r.Reply.(kv.RangeReply).Count != 1 {
-		t.Errorf("after an upgrade, a range finds %+v, %v", r.Reply, err)
+	_, saved := b.keyspace("saved").Get(vacancyMarker)
+	if _, planned := loaded(t, p)["target"][string(vacancyMarker)]; !saved || planned {
+		t.Errorf("the backup has vacancies: %t; the plan has them: %t", saved, planned)
 	}
 }
 
@@ -156,18 +146,5 @@ func TestCustomMachineKeepsRowsThatLookLikeVacancies(t *testing.T) {
 	p.kind = machineid.Custom
 	if err := p.add(t.Context(), "target", rows, nil); err != nil || len(loaded(t, p)["target"]) != 2 {
 		t.Errorf("the restore has the rows %q, %v", loaded(t, p)["target"], err)
-	}
-}
-
-func TestOrphansAreOnlyUnplannedShardsOfTheTarget(t *testing.T) {
-	const home = "a/tables/t/"
-	id := strings.Repeat("a", shard.IDLength)
-	p := restorePlan{keyspaces: []*plannedKeyspace{{name: home}, {name: home + id + "-0"}}}
-	present := []control.KeyspaceUsage{{Name: home + id + "-0"}, {Name: home + id + ".2", Deleting: true}, {Name: home + "notes"}}
-	for _, table := range []string{home, "a/tables/t2/", "b/tables/t/", home + "notes/tables/t/"} {
-		present = append(present, control.KeyspaceUsage{Name: table}, control.KeyspaceUsage{Name: table + id + ".1"})
-	}
-	if got, want := p.orphans(present), []string{home + id + ".1"}; !slices.Equal(got, want) {
-		t.Errorf("the orphans are %q, want %q", got, want)
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/node/internal/backup"
 )
@@ -24,9 +23,9 @@ type preparation struct {
 	downloads string         // an empty directory for a copy of the target's groups
 }
 
-// prepare verifies the backup, makes the plan, chooses the protocol, and has its driver check the target.
+// prepare verifies the backup, makes the plan, and has the driver check the target.
 // The plan and the command are final when it returns. A dry run ends here, and has no driver.
-func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ driver, err error) {
+func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ *stagedDriver, err error) {
 	copied, downloads := filepath.Join(work, "backup"), filepath.Join(work, "present")
 	if err := cmp.Or(asowner.MkdirAll(copied, 0o700), asowner.Mkdir(downloads, 0o700)); err != nil {
 		return nil, err
@@ -51,23 +50,15 @@ func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ driver, e
 	if err := p.makePlan(ctx, p.usualAccess()); err != nil {
 		return nil, err
 	}
-	if running := p.upload.directory.Policy.MachineVersion(); s.MachineVersion > running && !x.Cancel { // [I14]
+	if running := p.upload.directory.Policy.MachineVersion(); s.MachineVersion > running { // [I14]
 		return nil, advice.Refuse(fmt.Sprintf("run `tagma upgrade --machine %d` first, or use an earlier backup", s.MachineVersion),
 			"the backup has version %d of the state machine, and the cluster runs version %d", s.MachineVersion, running)
 	}
-	// Nodes of v0.7 would place the table's keys by another rule than those of this build.
-	if p.plan.ordered && !protocol.Has(p.upload.directory.Protocol(), protocol.OrderedShards) {
-		return nil, advice.Refuse("run `tagma upgrade` first", "the layout of the backup's table needs protocol version %d", protocol.OrderedShards.Since())
-	}
+	x.noteOrigin(x.upload.directory)
 	if x.DryRun != nil {
-		x.noteOrigin(x.upload.directory)
 		return nil, p.dryRun(ctx)
 	}
-	d, err := p.chooseProtocol(ctx)
-	if err != nil || x.Cancel {
-		return d, err
-	}
-	x.noteOrigin(x.upload.directory)
+	d := &stagedDriver{keyspaceRestore: x}
 	return d, d.check(ctx, p)
 }
 
@@ -100,7 +91,7 @@ func (p *preparation) usualAccess() accessFilter {
 
 // makePlan replaces the plan, and reads the directory and the states of the plan's keyspaces.
 func (p *preparation) makePlan(ctx context.Context, access accessFilter) error {
-	p.plan = restorePlan{spool: p.plan.spool, kind: p.kind, access: access, signable: p.plan.signable, undated: p.plan.undated, edits: p.plan.edits}
+	p.plan = restorePlan{spool: p.plan.spool, kind: p.kind, access: access, edits: p.plan.edits}
 	add, c := p.plan.addKeyspace, p.command
 	if c.Table {
 		add = p.plan.addTable

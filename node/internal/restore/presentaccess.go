@@ -222,9 +222,8 @@ func (c accessChooser) chooseUnread(ctx context.Context, unread error) error {
 // isApproved reports whether the operators have already decided on the users, by signing for a plan. The driver checks that it is this one.
 func (c accessChooser) isApproved() bool {
 	s := c.upload.directory
-	_, deletesFirst := (&deleteFirstDriver{keyspaceRestore: c.keyspaceRestore}).standingApproval(s)
 	staged := (&stagedDriver{keyspaceRestore: c.keyspaceRestore}).continues(s.Restore, directory.RestoreUploading)
-	return c.Propose == "" && (len(c.Proposals) > 0 || deletesFirst || staged)
+	return c.Propose == "" && (len(c.Proposals) > 0 || staged)
 }
 
 func (c accessChooser) noUsersAtStake(ctx context.Context) bool {

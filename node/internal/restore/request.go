@@ -30,7 +30,7 @@ type KeyspaceRestore struct {
 	Reader string
 
 	Replace   bool     // allow a target that has data, the return of a deleted one's users, or a backup of another cluster
-	Cancel    bool     // end an interrupted restore; unless it is staged, that leaves the target empty
+	Cancel    bool     // end an interrupted restore, and leave its target unchanged
 	Propose   string   // write a proposal to this new file, and change nothing
 	Proposals []string // signed copies of that file
 
@@ -56,8 +56,7 @@ type RestoredKeyspace struct {
 	Rights    string // names the users and rights that the backup has and the target was not known to have
 	Access    string // says whose users a new target has got, if not the backup's
 
-	Staged      bool          // the target kept its data until all rows had arrived, as from protocol 4 on
-	Unavailable time.Duration // for at most which a staged restore then closed it; 0: unknown
+	Unavailable time.Duration // for at most which the switch closed the target; 0: unknown
 
 	PartialTransactions bool // see Salvaged
 
@@ -69,7 +68,6 @@ type RestoredKeyspace struct {
 	HistoryCompacted bool // DryRun.Write may have missed values that were overwritten or deleted
 
 	Uncompared error // why the target's data could not be compared with the backup
-	Unrecorded error // why the cluster's history may lack the end of the restore
 }
 
 // names returns the keyspace or the table's home in the backup, and in the cluster.

@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/scratch"
@@ -39,8 +38,9 @@ func Run(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKey
 	if err != nil {
 		return nil, err
 	}
-	done, err := x.meetRunning(ctx, s.Restore)
-	if err == nil && !done {
+	if r.Cancel {
+		err = x.cancelRunning(ctx, s.Restore)
+	} else if err = x.awaitRunning(ctx, s.Restore); err == nil {
 		err = withWorkDirectory(r.Backup, func(work string) error { return x.restoreIn(ctx, work) })
 	}
 	if err != nil {
@@ -49,7 +49,7 @@ func Run(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKey
 	return &x.result, nil
 }
 
-// keyspaceRestore is one call of Run. It holds what both protocols need.
+// keyspaceRestore is one call of Run.
 type keyspaceRestore struct {
 	KeyspaceRestore
 	cluster *remote.Cluster
@@ -61,7 +61,7 @@ type keyspaceRestore struct {
 
 	stopsDeletions bool // the plan removes a DynamoDB table's TTL or its mark of deletion
 
-	earlier  *directory.StagedRestore // what meetRunning found at the end of its wait; nil if it did not wait
+	earlier  *directory.StagedRestore // what awaitRunning found at the end of its wait; nil if it did not wait
 	wasEmpty bool                     // the target was inspected, and had no data
 	compared comparison               // zero if the target was not compared with the backup
 	kept     keptAccess               // the users and roles that the plan has in place of the backup's, or nil
@@ -73,17 +73,11 @@ type keyspaceRestore struct {
 func (x *keyspaceRestore) checkCluster(ctx context.Context) (*directory.Snapshot, error) {
 	s, err := x.cluster.Conn.Directory(ctx)
 	switch {
-	case err == nil && !protocol.Has(s.Protocol(), protocol.Restores):
-		return nil, advice.Refuse("run `tagma upgrade`", "the cluster's protocol version cannot restore single keyspaces")
 	case err != nil:
 		return nil, err
 	case !s.Head.IsOperator(x.cluster.Identity.Key()):
 		return nil, advice.Refuse("name the operator directory with --operator", "a restore needs an operator's key")
 	}
-	// Operators approve the pages, so these must not depend on who runs the command. Before protocol 4,
-	// that may also be an earlier release.
-	x.plan.signable = protocol.Has(s.Protocol(), protocol.StagedRestores)
-	x.plan.undated = !protocol.Has(s.Protocol(), protocol.Timestamps)
 	return s, nil
 }
 
@@ -102,7 +96,7 @@ func withWorkDirectory(backupPath string, run func(work string) error) error {
 	return err
 }
 
-// restoreIn prepares the restore in a scratch directory, and then hands it to its protocol's driver.
+// restoreIn prepares the restore in a scratch directory, and then runs it.
 func (x *keyspaceRestore) restoreIn(ctx context.Context, work string) (err error) {
 	x.plan.spool, err = asowner.Create(filepath.Join(work, "pages"))
 	if err != nil {
@@ -123,7 +117,7 @@ func (x *keyspaceRestore) restoreIn(ctx context.Context, work string) (err error
 	if x.DryRun != nil {
 		return nil
 	}
-	x.result.Command = d.proposed().String()
+	x.result.Command = d.stageCommand().String()
 	return d.run(ctx, s)
 }
 

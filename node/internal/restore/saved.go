@@ -68,7 +68,7 @@ func (s *savedKeyspaces) rows(name string) (_ machine.Rows, exists bool, _ error
 	}
 	rows, usage := plane.Keyspace([]byte(name))
 	if usage.Deleting {
-		return nil, false, advice.Refuse("use an earlier backup, which `tagma backup ls` lists; to finish or cancel an interrupted restore, name the backup with which it began", "keyspace %q was being deleted or restored when the backup was taken", name)
+		return nil, false, advice.Refuse("use an earlier backup, which `tagma backup ls` lists", "keyspace %q was being deleted or restored when the backup was taken", name)
 	}
 	return rows, usage.Bytes > 0, nil
 }

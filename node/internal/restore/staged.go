@@ -13,7 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
-// stagedDriver runs a staged restore, the protocol of clusters from version 4 on.
+// stagedDriver runs a staged restore.
 //
 // An upload can take hours and can fail, and the target must neither stop serving nor lose data
 // because of that. The groups therefore store the pages beside the target, and one decision of group 0,
@@ -31,8 +31,7 @@ import (
 // switch. Otherwise group 0 cancels the restore, the groups delete the 60 pages, and "shop" is unchanged.
 type stagedDriver struct {
 	*keyspaceRestore
-	premise     directory.RestorePremise // of a new approval
-	afterSwitch func()                   // is called once this run has replaced the target
+	premise directory.RestorePremise // of a new approval
 }
 
 func (d *stagedDriver) check(ctx context.Context, p *preparation) error {
@@ -42,8 +41,7 @@ func (d *stagedDriver) check(ctx context.Context, p *preparation) error {
 	if d.finishedMeanwhile() {
 		return nil
 	}
-	anyShards := func([]control.KeyspaceUsage) error { return nil } // the switch deletes those that the plan lacks
-	if err := p.inspectTarget(ctx, anyShards); err != nil {
+	if err := p.inspectTarget(ctx); err != nil {
 		return err
 	}
 	// Only the final plan shows whether this run repeats an open upload. The comparison may make that plan,
@@ -87,8 +85,6 @@ func (d *stagedDriver) choosePremise() directory.RestorePremise {
 	return directory.NoPremise
 }
 
-func (d *stagedDriver) proposed() directory.Command { return d.stageCommand() }
-
 func (d *stagedDriver) stageCommand() *directory.StageRestore {
 	c := &directory.StageRestore{RestoreKeyspaces: *d.command, Premise: d.premise}
 	for _, k := range d.plan.keyspaces {
@@ -109,7 +105,7 @@ func (d *stagedDriver) run(ctx context.Context, s *directory.Snapshot) error {
 	}
 	d.result.Unchanged = d.changesNothing()
 	if d.Propose != "" {
-		return d.writeProposal(ctx, s, d.proposed())
+		return d.writeProposal(ctx, s, d.stageCommand())
 	}
 	if d.result.Unchanged {
 		return nil
@@ -127,7 +123,7 @@ func (d *stagedDriver) continues(r *directory.StagedRestore, phase directory.Res
 	return d.Propose == "" && r != nil && r.Plan == d.command.Plan && r.Phase == phase
 }
 
-// finishedMeanwhile reports whether the restore for which meetRunning has waited has loaded this run's plan.
+// finishedMeanwhile reports whether the restore for which awaitRunning has waited has loaded this run's plan.
 func (d *stagedDriver) finishedMeanwhile() bool {
 	return d.continues(d.earlier, directory.RestoreFinished)
 }
@@ -148,7 +144,7 @@ func (d *stagedDriver) canResume(r *directory.StagedRestore) bool {
 
 // approve submits the operators' approval, and returns its ID.
 func (d *stagedDriver) approve(ctx context.Context, s *directory.Snapshot) (wire.Digest, error) {
-	p, err := d.signedProposal(s, approvalTerms{command: d.proposed(), checkSigned: d.checkSigned, deletesWhen: "once all rows of the backup have arrived"})
+	p, err := d.signedProposal(s)
 	if err != nil {
 		return wire.Digest{}, err
 	}
@@ -159,7 +155,7 @@ func (d *stagedDriver) approve(ctx context.Context, s *directory.Snapshot) (wire
 func (d *stagedDriver) checkSigned(c directory.Command) error {
 	switch signed := c.(type) {
 	case *directory.RestoreKeyspaces:
-		return advice.Refuse("write a new one with this binary and --propose, and have it signed", "%s was written before the upgrade to protocol 4, or by an earlier release", d.Proposals[0])
+		return advice.Refuse("write a new one with this binary and --propose, and have it signed", "%s is for a restore that deletes its target first, which this build does not run", d.Proposals[0])
 	case *directory.StageRestore:
 		if signed.Digest() == d.stageCommand().Digest() && signed.Premise == d.premise {
 			return nil
@@ -171,7 +167,10 @@ func (d *stagedDriver) checkSigned(c directory.Command) error {
 // replaceTarget uploads the plan under an approval, and waits for the switch.
 func (d *stagedDriver) replaceTarget(ctx context.Context, id wire.Digest) error {
 	r := stagedRestore{d.cluster, id}
-	d.upload.bind(id, d.besideKeyspace)
+	d.upload.id = id
+	if d.premise == directory.SameAccess {
+		d.upload.access = d.compared.accessHashes
+	}
 	// The renewal counts as a change. A page that is still under way has no effect after a cancellation.
 	err := r.whileRenewed(ctx, func() error { return d.uploadPages(outcome.Unrecorded(ctx)) })
 	switch {
@@ -182,11 +181,7 @@ func (d *stagedDriver) replaceTarget(ctx context.Context, id wire.Digest) error 
 			Next: "repeat the command with backup " + d.result.Backup + " to finish it; otherwise it cancels itself"}
 	}
 	// An upload also fails if the restore was cancelled, or another run has completed it. Group 0 knows which.
-	if err := d.awaitSwitch(ctx, r); err != nil {
-		return err
-	}
-	d.afterSwitch()
-	return nil
+	return d.awaitSwitch(ctx, r)
 }
 
 // metFullDisks reports whether full disks have refused a page. Only group 0 orders the withdrawal of a refused
@@ -196,25 +191,16 @@ func metFullDisks(err error) bool {
 	return errors.Is(err, client.ErrNoSpace) || ok && e.Cause == control.DisksFull
 }
 
-// besideKeyspace is the stepEncoding that leaves the keyspace's own rows alone.
-func (d *stagedDriver) besideKeyspace(step control.Restore) control.Op {
-	op := &control.Stage{Restore: step}
-	if d.premise == directory.SameAccess {
-		op.Access = d.compared.accessHashes[string(step.Keyspace)]
-	}
-	return op
-}
-
 // uploadPages stores all pages beside their keyspaces.
 func (d *stagedDriver) uploadPages(ctx context.Context) error {
 	u := d.upload
 	if err := u.refresh(ctx); err != nil {
 		return err
 	}
-	if err := u.phases(ctx, u.beginner(), d.plan.keyspaces); err != nil {
+	if err := u.phase(ctx, u.beginner()); err != nil {
 		return err
 	}
-	return u.phases(ctx, u.load, d.plan.keyspaces)
+	return u.phase(ctx, u.load)
 }
 
 // awaitSwitch hands the restore over to group 0. It returns nil only if the target has the plan's rows.

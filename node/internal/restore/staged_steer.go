@@ -93,22 +93,21 @@ func (r stagedRestore) cancel(ctx context.Context) error {
 	return err
 }
 
-// meetRunning deals with the cluster's last staged restore, which may be nil, if that has not ended.
-// It comes before the backup is read and the protocol is chosen, and reports whether the run is done.
-//
-// A cancellation of that restore needs no backup, and ends the run. Otherwise meetRunning waits for a restore
-// that is past its upload, because its target may be half replaced, and it ends without a command.
-func (x *keyspaceRestore) meetRunning(ctx context.Context, last *directory.StagedRestore) (done bool, err error) {
-	if !last.Running() {
-		return false, nil
+// cancelRunning cancels the cluster's last restore, which may be nil, if that is the target's and has not ended.
+// It needs no backup.
+func (x *keyspaceRestore) cancelRunning(ctx context.Context, last *directory.StagedRestore) error {
+	if !last.Running() || last.Target != string(x.command.Target) { // the target may be in use, so do not advise deleting it
+		return advice.Refuse("give the names of the interrupted command; `tagma events --kind recovery` shows whether that has begun or finished",
+			"%s has no running restore", x.targetName())
 	}
-	r := stagedRestore{x.cluster, last.ID}
-	if x.Cancel && last.Target == string(x.command.Target) {
-		x.result.Staged = true
-		return true, r.cancel(ctx)
+	return stagedRestore{x.cluster, last.ID}.cancel(ctx)
+}
+
+// awaitRunning waits for the cluster's last restore, which may be nil, if that is past its upload. Its target
+// may be half replaced, and it ends without a command.
+func (x *keyspaceRestore) awaitRunning(ctx context.Context, last *directory.StagedRestore) (err error) {
+	if last.Running() && last.Phase != directory.RestoreUploading {
+		x.earlier, err = stagedRestore{x.cluster, last.ID}.await(ctx, 0)
 	}
-	if last.Phase != directory.RestoreUploading {
-		x.earlier, err = r.await(ctx, 0)
-	}
-	return false, err
+	return err
 }

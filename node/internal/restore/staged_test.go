@@ -34,7 +34,7 @@ func TestKeptAccessResumesOnlyAnUploadThatGuardsIt(t *testing.T) {
 func TestSignedProposalNeedsThePremiseOfTheRun(t *testing.T) {
 	for _, own := range premises {
 		for _, signed := range premises {
-			if err := stagedWith(own).checkSigned(stagedWith(signed).proposed()); (err == nil) != (own == signed) {
+			if err := stagedWith(own).checkSigned(stagedWith(signed).stageCommand()); (err == nil) != (own == signed) {
 				t.Errorf("a run with premise %d and a proposal with premise %d: %v", own, signed, err)
 			}
 		}

@@ -26,7 +26,6 @@ func (p *restorePlan) addTable(ctx context.Context, saved keyspaceSource, home, 
 	if err := p.add(ctx, newHome, rows, nil); err != nil {
 		return err
 	}
-	p.ordered = table.Ordered
 	renamed := table
 	renamed.Home = newHome
 	sources, targets, seen := table.RootNames(), renamed.RootNames(), map[string]bool{}

@@ -16,12 +16,10 @@ import (
 	"github.com/tagma-db/tagma/node/internal/remote"
 )
 
-// This file has the checks of the target from which both drivers compose their check method.
-// They only read, and they all come before the approval.
+// This file has the checks of the target. They only read, and they all come before the approval.
 
-// inspectTarget notes whether the target stores anything. For a table, it lists the keyspaces of each
-// group, and stops if checkShards refuses a list.
-func (p *preparation) inspectTarget(ctx context.Context, checkShards func([]control.KeyspaceUsage) error) error {
+// inspectTarget notes whether the target stores anything. For a table, it lists the keyspaces of each group.
+func (p *preparation) inspectTarget(ctx context.Context) error {
 	conn, s, target := p.cluster.Conn, p.upload.directory, p.command.Target
 	k, err := conn.Keyspace(ctx, s.Owner(target).ID, target)
 	if err != nil {
@@ -35,9 +33,6 @@ func (p *preparation) inspectTarget(ctx context.Context, checkShards func([]cont
 	for _, g := range s.LiveGroups() {
 		list, err := conn.Keyspaces(ctx, g.ID, g.Ranges)
 		if err != nil {
-			return err
-		}
-		if err := checkShards(list); err != nil {
 			return err
 		}
 		hasData = hasData || slices.ContainsFunc(list, func(k control.KeyspaceUsage) bool { return strings.HasPrefix(k.Name, string(target)) })
@@ -58,8 +53,6 @@ func (p *preparation) checkSpace(ctx context.Context) error {
 // (presentaccess.go). Unless those are the backup's, it makes a new plan.
 func (p *preparation) compareTarget(ctx context.Context) (err error) {
 	switch {
-	case p.kept != nil: // the plan already has the users, from before the target was deleted
-		return nil
 	case p.kind != machineid.KeyValue && p.KeepAccess:
 		return advice.Refuse("leave it out, and repeat the later changes of users afterwards", "--keep-access must read the present users, which needs the built-in key-value machine")
 	case p.kind != machineid.KeyValue:

@@ -24,28 +24,19 @@ const (
 // upload sends the steps of a restore to the groups that own the plan's keyspaces. Each step continues
 // from the state that the group reports, so a repeated command resumes the upload.
 //
-// Call query at any time. Call bind before any step that changes a keyspace.
+// Call query at any time. Set id before any step that changes a keyspace.
 type upload struct {
 	cluster  *remote.Cluster
 	plan     *restorePlan
 	progress func(sent, total int64)
 
-	id     wire.Digest // of the approval
-	encode stepEncoding
+	id     wire.Digest            // of the approval
+	access map[string]wire.Digest // what directory.SameAccess requires of each keyspace; nil under another premise
 
 	mu        sync.Mutex
 	directory *directory.Snapshot // as last read
 	sent      int64
 }
-
-// A stepEncoding returns the operation in which a protocol sends a step to a group.
-type stepEncoding func(control.Restore) control.Op
-
-// onKeyspace is the encoding of a step that applies to the keyspace itself, and not to pages beside it.
-func onKeyspace(step control.Restore) control.Op { return &step }
-
-// bind sets the approval and the encoding for all further steps.
-func (u *upload) bind(id wire.Digest, encode stepEncoding) { u.id, u.encode = id, encode }
 
 // refresh reads the directory, which says which group owns each keyspace.
 func (u *upload) refresh(ctx context.Context) error {
@@ -58,18 +49,16 @@ func (u *upload) refresh(ctx context.Context) error {
 	return err
 }
 
-// step takes one step of the bound restore.
-func (u *upload) step(ctx context.Context, k *plannedKeyspace, op control.Restore) error {
-	return u.send(ctx, k, op, u.encode)
-}
-
 // send has the keyspace's group execute op, and notes the state that follows. It waits while the
 // keyspace moves, and for a group that has not heard of the approval yet.
-func (u *upload) send(ctx context.Context, k *plannedKeyspace, op control.Restore, encode stepEncoding) error {
+func (u *upload) send(ctx context.Context, k *plannedKeyspace, op control.Restore) error {
 	ctx, cancel := sshagent.WithTimeout(ctx, u.cluster.Timeout)
 	defer cancel()
 	op.Keyspace = []byte(k.name)
-	sent := encode(op)
+	var sent control.Op = &control.Stage{Restore: op, Access: u.access[k.name]}
+	if op.Step == control.RestoreQuery { // it asks about the keyspace itself, and not the pages beside it
+		sent = &op
+	}
 	for wait := firstRestorePause; ; wait = flow.Backoff(wait, firstRestorePause, lastRestorePause) {
 		u.mu.Lock()
 		s := u.directory
@@ -96,12 +85,14 @@ func (u *upload) send(ctx context.Context, k *plannedKeyspace, op control.Restor
 	}
 }
 
-// each calls do for every keyspace of a list, concurrently if it can.
-func (u *upload) each(ctx context.Context, list []*plannedKeyspace, do func(context.Context, *plannedKeyspace) error) error {
+// each calls do concurrently for the keyspaces of the plan.
+func (u *upload) each(ctx context.Context, do func(context.Context, *plannedKeyspace) error) error {
 	u.mu.Lock()
 	most := max(jobs.Few, len(u.plan.groups(u.directory))) // more would only take a larger share of each group from its applications
 	u.mu.Unlock()
-	return jobs.Each(jobs.AtMost(ctx, most), jobs.Upload, len(list), func(ctx context.Context, i int) error { return do(ctx, list[i]) })
+	return jobs.Each(jobs.AtMost(ctx, most), jobs.Upload, len(u.plan.keyspaces), func(ctx context.Context, i int) error {
+		return do(ctx, u.plan.keyspaces[i])
+	})
 }
 
 // query reads the directory, and the state of the last restore that has changed each keyspace.
@@ -109,19 +100,17 @@ func (u *upload) query(ctx context.Context) error {
 	if err := u.refresh(ctx); err != nil {
 		return err
 	}
-	return u.each(ctx, u.plan.keyspaces, func(ctx context.Context, k *plannedKeyspace) error {
-		return u.send(ctx, k, control.Restore{Step: control.RestoreQuery}, onKeyspace)
+	return u.each(ctx, func(ctx context.Context, k *plannedKeyspace) error {
+		return u.send(ctx, k, control.Restore{Step: control.RestoreQuery})
 	})
 }
 
-// phases takes a step with each list of keyspaces in turn.
-func (u *upload) phases(ctx context.Context, do func(context.Context, *plannedKeyspace) error, lists ...[]*plannedKeyspace) error {
-	for _, list := range lists {
-		if err := u.each(ctx, list, do); err != nil {
-			return err
-		}
-		u.count(0)
+// phase takes a step with every keyspace, and reports its end.
+func (u *upload) phase(ctx context.Context, do func(context.Context, *plannedKeyspace) error) error {
+	if err := u.each(ctx, do); err != nil {
+		return err
 	}
+	u.count(0)
 	return nil
 }
 
@@ -129,33 +118,28 @@ func (u *upload) phases(ctx context.Context, do func(context.Context, *plannedKe
 func (u *upload) beginner() func(context.Context, *plannedKeyspace) error {
 	list := u.plan.list()
 	return func(ctx context.Context, k *plannedKeyspace) error {
-		return u.step(ctx, k, control.Restore{Step: control.RestoreBegin, ID: u.id, Link: k.link(0), Proof: list.Prove(slices.Index(u.plan.keyspaces, k))})
+		return u.send(ctx, k, control.Restore{Step: control.RestoreBegin, ID: u.id, Link: k.link(0), Proof: list.Prove(slices.Index(u.plan.keyspaces, k))})
 	}
 }
 
-// load sends the pages that the group lacks, once the group has deleted the rows that are in their way.
+// load sends the pages that the group lacks.
 func (u *upload) load(ctx context.Context, k *plannedKeyspace) error {
-	for wait := firstRestorePause; k.state.Stage == control.Clearing; wait = flow.Backoff(wait, firstRestorePause, lastRestorePause) {
-		if err := remote.Pause(ctx, wait); err != nil {
-			return err
-		}
-		if err := u.step(ctx, k, control.Restore{Step: control.RestoreBegin, ID: u.id}); err != nil {
-			return err
-		}
-	}
 	for number, page := range k.pages {
 		if k.state.Stage == control.Loading && k.state.Pages == uint64(number) {
 			raw, err := u.plan.read(page)
 			if err != nil {
 				return err
 			}
-			if err := u.step(ctx, k, control.Restore{Step: control.RestoreLoad, ID: u.id, Link: k.link(uint64(number + 1)), Page: raw}); err != nil {
+			if err := u.send(ctx, k, control.Restore{Step: control.RestoreLoad, ID: u.id, Link: k.link(uint64(number + 1)), Page: raw}); err != nil {
 				return err
 			}
 		}
 		u.count(page.size)
 	}
-	return cancelled(k)
+	if k.state.Stage == control.RestoreCancelled {
+		return advice.Refuse("", "the restore of keyspace %q was cancelled", k.name)
+	}
+	return nil
 }
 
 // count reports progress. With 0 bytes it marks the end of a phase.
@@ -166,11 +150,4 @@ func (u *upload) count(bytes int) {
 	if u.progress != nil {
 		u.progress(u.sent, u.plan.bytes)
 	}
-}
-
-func cancelled(k *plannedKeyspace) error {
-	if k.state.Stage == control.RestoreCancelled {
-		return advice.Refuse("", "the restore of keyspace %q was cancelled", k.name)
-	}
-	return nil
 }

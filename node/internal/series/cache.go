@@ -3,7 +3,6 @@ package series
 import (
 	"cmp"
 	"context"
-	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -31,10 +30,8 @@ type Cache struct {
 	note          cacheNote
 	generation    uint64 // of new tree files, so that each replaces what a failed backup has left
 
-	// By group, as recalled.
-	files     map[uint64]*treeFile
-	layers    map[uint64][]Layer // in place of files, if an earlier release has written the cache
-	legacyKey []byte             // nil unless that has left a legacyNote
+	files    map[uint64]*treeFile // by group, as recalled
+	recalled bool
 
 	mu      sync.Mutex
 	written map[uint64]cachedTrees // by Extend, until a note may list them
@@ -119,7 +116,7 @@ func (c *Cache) Recall() ([]Chain, error) {
 	if err != nil {
 		return nil, err
 	}
-	note, legacyKey, err := c.readNote(cached)
+	note, err := c.readNote(cached)
 	if err != nil {
 		return nil, err
 	} else if note.recipients != c.note.recipients {
@@ -131,13 +128,6 @@ func (c *Cache) Recall() ([]Chain, error) {
 	if listed, err := c.series.Index(note.name); err != nil || !slices.Equal(listed.Parts(), note.index.Parts()) {
 		return nil, fmt.Errorf("the last backup from this host, %s, is gone or damaged", note.name)
 	}
-	groups := map[uint64][]Layer{}
-	for _, chain := range cached.Chains {
-		if err := c.local.Check(chain.Layers[0].Part); err != nil {
-			return nil, err
-		}
-		groups[chain.Group] = chain.Layers
-	}
 	for i, trees := range note.trees {
 		group := note.index.Chains[i].Group
 		f, err := openTreeFile(c.dir, group, trees)
@@ -146,38 +136,28 @@ func (c *Cache) Recall() ([]Chain, error) {
 		}
 		c.files[group] = f
 	}
-	c.layers, c.legacyKey = groups, legacyKey
+	c.recalled = true
 	return note.index.Chains, nil
 }
 
-func (c *Cache) readNote(cached *Index) (note cacheNote, legacyKey []byte, _ error) {
+func (c *Cache) readNote(cached *Index) (note cacheNote, _ error) {
 	raw, err := c.local.Content(cached.Genesis, maxIndexBytes)
 	if err != nil {
-		return note, nil, err
+		return note, err
 	}
-	if codec.Decode(raw, &note) == nil {
-		return note, nil, nil
+	if codec.Decode(raw, &note) != nil {
+		return note, fmt.Errorf("the cache %s %w", c.local, errFormat)
 	}
-	note = cacheNote{}
-	if err = codec.Decode(raw, digestsNote{&note}); err != nil {
-		note, legacyKey = cacheNote{}, make([]byte, 32)
-		err = codec.Decode(raw, legacyNote{&note, (*[32]byte)(legacyKey)})
-	}
-	if err != nil || !slices.EqualFunc(cached.Chains, note.index.Chains, func(a, b Chain) bool { return a.Group == b.Group }) {
-		return note, nil, fmt.Errorf("the cache %s %w", c.local, errFormat)
-	}
-	return note, legacyKey, nil
+	return note, nil
 }
 
 // Select returns the choice of rows for the next layer of a recalled chain. It returns nil if the backup
-// needs every value: the chain must start again, or the cache is a legacyNote's.
+// needs every value, because the chain must start again.
 func (c *Cache) Select(chain Chain) *Selection {
-	if c.legacyKey != nil || len(chain.Layers) >= maxLayers {
+	if len(chain.Layers) >= maxLayers {
 		return nil
 	}
-	from := chain.Layers[len(chain.Layers)-1].To
-	chain.Layers = c.layers[chain.Group]
-	return &Selection{cache: c.local.Series, chain: chain, file: c.files[chain.Group], from: from}
+	return &Selection{cache: c.local.Series, chain: chain, file: c.files[chain.Group], from: chain.Layers[len(chain.Layers)-1].To}
 }
 
 // Extend is Writer.Extend for a state that was copied with a selection, which may be nil. It does not
@@ -187,15 +167,11 @@ func (c *Cache) Extend(ctx context.Context, group uint64, layers []Layer, e *eng
 	trees := cachedTrees{generation: c.generation}
 	switch {
 	case s == nil:
-		base := baseline{Series: c.series.Series, layers: layers}
-		if c.legacyKey != nil {
-			base = baseline{c.local.Series, c.layers[group], hmac.New(sha256.New, c.legacyKey)}
-		}
-		layers, trees.stateBytes, err = c.series.extend(layers, base, ExportOf(ctx, e))
+		layers, trees.stateBytes, err = c.series.extend(layers, ExportOf(ctx, e))
 	case s.whole:
-		layers, trees.stateBytes, err = c.series.extend(nil, baseline{}, ExportOf(ctx, e))
+		layers, trees.stateBytes, err = c.series.extend(nil, ExportOf(ctx, e))
 	default:
-		if s.file != nil && !s.file.wasteful(e.Trees().Rows()) {
+		if !s.file.wasteful(e.Trees().Rows()) {
 			trees = s.file.cachedTrees
 		}
 		trees.stateBytes = s.churn.total
@@ -230,9 +206,8 @@ func (c *Cache) writeTrees(ctx context.Context, group uint64, trees *cachedTrees
 
 // Save replaces what the cache remembers with a backup that has been committed.
 func (c *Cache) Save(name string, x *Index) (err error) {
-	recalled := c.layers != nil
 	c.closeFiles() // some systems cannot remove an open file
-	if c.failed != nil && !recalled {
+	if c.failed != nil && !c.recalled {
 		_ = c.removeTreesExcept(nil) // useless files must not take the room of their successors for ever
 	}
 	if err := cmp.Or(c.failed, storage.SyncDir(c.dir.fs, c.dir.Path(treesDir))); err != nil {

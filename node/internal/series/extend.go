@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"hash"
 	"io"
 	"slices"
 
@@ -29,7 +28,7 @@ var errUnfetched = errors.New("the value of a changed row was not fetched")
 // Extend stages a layer with what a state has changed since the chain of an earlier backup,
 // which may be empty, and returns the state's chain. It is safe for concurrent use.
 func (w *Writer) Extend(layers []Layer, state Export) ([]Layer, error) {
-	layers, _, err := w.extend(layers, baseline{Series: w.Series, layers: layers}, state)
+	layers, _, err := w.extend(layers, state)
 	return layers, err
 }
 
@@ -64,7 +63,8 @@ func (c churn) repeats() int64 { return max(c.total/rewriteShare, c.changed, 1) 
 func (c churn) restarts() bool { return 2*c.changed >= c.total }
 
 // extend also returns the size of the state.
-func (w *Writer) extend(layers []Layer, base baseline, state Export) (_ []Layer, total int64, err error) {
+func (w *Writer) extend(layers []Layer, state Export) (_ []Layer, total int64, err error) {
+	base := baseline{w.Series, layers}
 	var c churn
 	if len(layers) > 0 && len(layers) < maxLayers {
 		err := base.compare(state, func(x *engine.Entry, d difference) bool {
@@ -151,23 +151,10 @@ const (
 	removed
 )
 
-// baseline is the earlier state with which a new one is compared. Its layers are those of the
-// series, or those of a legacyNote's cache.
+// baseline is the earlier state with which a new one is compared.
 type baseline struct {
 	Series
 	layers []Layer
-	legacy hash.Hash // not nil if the layers have fingerprints; see legacyNote
-}
-
-// same reports whether an entry has the value that it had before, which is nil for a new one.
-func (b baseline) same(before, x *engine.Entry) bool {
-	switch {
-	case before == nil:
-		return false
-	case b.legacy != nil:
-		return bytes.Equal(before.Value, fingerprint(b.legacy, x))
-	}
-	return before.Kind == x.Kind && bytes.Equal(before.Value, x.Value)
 }
 
 // compare visits the entries of a state and those that only the layers have, until visit returns false.
@@ -184,7 +171,7 @@ func (b baseline) compare(state Export, visit func(*engine.Entry, difference) bo
 		if old != nil && old.Compare(&x) != 0 {
 			before = nil
 		}
-		if b.same(before, &x) {
+		if before != nil && before.Kind == x.Kind && bytes.Equal(before.Value, x.Value) {
 			d = unchanged
 		}
 		if before != nil {

@@ -51,7 +51,7 @@ func (x *Index) has(mark string) bool {
 }
 
 // lastCopies returns, for everything that the newest of some backups lacks, the last intact one
-// that has it. A restore deletes its target first, so no other copy may be left.
+// that has it. The restore has deleted its target, so no other copy may be left.
 func (s Series) lastCopies(backups survey) (needed []string) {
 	var missing []string
 	for i, b := range slices.Backward(backups) {

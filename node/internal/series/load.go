@@ -15,30 +15,22 @@ var ErrLayers = errors.New("the layers do not add up to the state root")
 // Load fills an empty store with the state of a chain, and returns the number of its entries.
 // It has then compared every row and tree node with the chain's root, and no row is missing.
 func (s Series) Load(ctx context.Context, c *Chain, e *engine.Engine) (entries int, _ error) {
-	err := s.load(ctx, c, e, func(x engine.Entry) bool {
-		entries++
-		return x.Kind != engine.EntryDigest
-	})
-	return entries, err
-}
-
-// load fails at an entry that accept refuses.
-func (s Series) load(ctx context.Context, c *Chain, e *engine.Engine, accept func(engine.Entry) bool) error {
 	var errRead error
 	accepted := true
 	root, err := e.Load(c.Seq, c.Record, func(yield func(engine.Entry) bool) {
 		errRead = s.Read(c, func(x engine.Entry) bool {
-			accepted = accept(x)
+			entries++
+			accepted = x.Kind != engine.EntryDigest
 			return accepted && ctx.Err() == nil && yield(x)
 		})
 	})
 	if failed := cmp.Or(ctx.Err(), errRead, e.Err()); failed != nil {
-		return failed
+		return entries, failed
 	}
 	if err != nil || !accepted || root != c.Root {
-		return s.wrongRoot(c, err)
+		return entries, s.wrongRoot(c, err)
 	}
-	return nil
+	return entries, nil
 }
 
 func (s Series) wrongRoot(c *Chain, cause error) error {

@@ -196,11 +196,9 @@ func TestKeysAreCheckedAndNeverPrinted(t *testing.T) {
 func FuzzCacheNote(f *testing.F) {
 	note := &cacheNote{name: "name", trees: []cachedTrees{{roots: engine.Trees{}.Encode()}}, index: Index{Chains: []Chain{{Layers: []Layer{{To: []byte("k")}}}}}}
 	f.Add(codec.Encode(note))
-	f.Add(codec.Encode(digestsNote{note}))
 	f.Add(note.trees[0].roots)
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _ = codec.Decode(b, &cacheNote{}) })
-		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _ = codec.Decode(b, digestsNote{&cacheNote{}}) })
 		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _, _ = engine.DecodeTrees(b) })
 		if n := new(cacheNote); codec.Decode(raw, n) == nil && !bytes.Equal(codec.Encode(n), raw) {
 			t.Errorf("%+v has another encoding", n)

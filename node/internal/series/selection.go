@@ -21,8 +21,8 @@ import (
 // if a changed one is missing.
 type Selection struct {
 	cache   Series
-	chain   Chain     // of the previous backup, with the cache's layer of digests if file is nil
-	file    *treeFile // nil if an earlier release has written the cache
+	chain   Chain // of the previous backup
+	file    *treeFile
 	earlier engine.Trees
 	bytes   int64 // of the previous state; see churn
 
@@ -46,15 +46,7 @@ func (s *Selection) Store(rows *storage.PebbleRows) rowstore.Store {
 }
 
 // Seed gives the empty working copy the trees of the previous backup, and compares their root with its chain's.
-func (s *Selection) Seed(ctx context.Context, e *engine.Engine) (err error) {
-	if s.file == nil {
-		err = s.cache.load(ctx, &s.chain, e, func(x engine.Entry) bool {
-			s.bytes += size(&x)
-			return true
-		})
-		s.earlier = e.Trees()
-		return err
-	}
+func (s *Selection) Seed(e *engine.Engine) (err error) {
 	s.bytes = s.file.stateBytes
 	s.earlier, err = engine.DecodeTrees(s.file.roots)
 	if err != nil || e.Adopt(s.chain.Seq, s.chain.Record, s.earlier) != s.chain.Root {
@@ -65,7 +57,7 @@ func (s *Selection) Seed(ctx context.Context, e *engine.Engine) (err error) {
 
 // CacheBytesRead returns how much of the cached trees the backup has read. The working copy must be closed.
 func (s *Selection) CacheBytesRead() int64 {
-	if s == nil || s.file == nil {
+	if s == nil {
 		return 0
 	}
 	return s.file.bytesRead

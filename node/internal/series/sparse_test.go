@@ -28,7 +28,7 @@ func (f *fixture) extendCached(cache *Cache, c *Chain) (fetched int64, err error
 	defer func() { err = cmp.Or(err, rows.Close()) }()
 	e, state := must(engine.Open(engine.Options{Store: s.Store(rows)})), f.state.export()
 	if s != nil {
-		must(0, s.Seed(f.t.Context(), e))
+		must(0, s.Seed(e))
 	}
 	c.Root = must(e.Load(c.Seq, c.Record, func(yield func(engine.Entry) bool) {
 		must(0, state(func(x engine.Entry) bool {

@@ -147,7 +147,7 @@ func (f *treeFile) read(a rowstore.Address, scratch *[]byte) ([]byte, error) {
 // seededStore is a working copy that can read the trees of the previous backup.
 type seededStore struct {
 	*storage.PebbleRows
-	cached *treeFile // nil if the store has those trees itself
+	cached *treeFile
 }
 
 // Backend implements rowstore.Provider.
@@ -167,7 +167,7 @@ type seededBackend struct {
 
 // Read implements rowstore.Nodes.
 func (b seededBackend) Read(a rowstore.Address, scratch *[]byte) ([]byte, error) {
-	if a.Segment >= cachedSegment && b.cached != nil {
+	if a.Segment >= cachedSegment {
 		return b.cached.read(a, scratch)
 	}
 	return b.storeBackend.Read(a, scratch)
