@@ -43,7 +43,7 @@ type Options struct {
 	// Coordinators lists the IDs of nodes, best first, through which all operations go.
 	// A coordinator sees them and can delay them, but the members sign their answers.
 	// If it is empty, the client uses any node as a coordinator, but only while it
-	// reaches fewer than a quorum of the members. Coordinators need protocol version 2.
+	// reaches fewer than a quorum of the members.
 	// The listed nodes also open tunnels to the nodes that the client cannot connect to.
 	Coordinators []int
 	// TrustAge limits how long the client relies on the membership that it last confirmed

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 )
 
@@ -19,7 +18,7 @@ import (
 // the range of the correct ones. The result may lag by a round trip, and does not depend on this
 // computer's clock.
 //
-// Now writes nothing. It needs a key that may read the keyspace and, before protocol version 8, direct connections to a quorum.
+// Now writes nothing. It needs a key that may read the keyspace.
 // With a key that is confined to a table, call it on a client that [Table.Route] returns.
 func (c *Client) Now(ctx context.Context) (time.Time, error) {
 	return follow(c, func(c *Client) (time.Time, error) {
@@ -62,7 +61,7 @@ func (c *Client) medianClock(ctx context.Context) (time.Time, error) {
 
 // readClocks asks every member directly, and through the relays. The channel is closed when all have ended.
 func (c *Client) readClocks(ctx context.Context, m *conn.Members) <-chan clockReading {
-	relays := c.clockRelays(ctx, m)
+	relays := c.conn.Relays(m)
 	readings := make(chan clockReading, len(m.IDs)*(1+len(relays)))
 	tell := func(seat int, answer control.Message) {
 		if vitals, ok := answer.(*control.Vitals); ok {
@@ -90,16 +89,4 @@ func (c *Client) readClocks(ctx context.Context, m *conn.Members) <-chan clockRe
 		close(readings)
 	}()
 	return readings
-}
-
-// clockRelays returns none unless the client needs them, and the cluster's protocol version has them.
-func (c *Client) clockRelays(ctx context.Context, m *conn.Members) []*conn.Peer {
-	relays := c.conn.Relays(m)
-	if len(relays) == 0 {
-		return nil
-	}
-	if limits, err := c.groupLimits(ctx); err != nil || !protocol.Has(limits.Protocol, protocol.RelayedClocks) {
-		return nil
-	}
-	return relays
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -53,23 +52,6 @@ func TestNowThroughARelayIgnoresItsWrongClock(t *testing.T) {
 	o, closed := cluster.Options, l.Addr().String()
 	o.Coordinators, o.Addresses = []int{2}, map[int]string{0: closed, 1: closed, 3: closed}
 	expectTrueTime(t, testcluster.Connect(t, o))
-}
-
-// Older nodes may take the relayed question for waste.
-func TestNowAsksNoRelayBeforeProtocol8(t *testing.T) {
-	t.Parallel()
-	since := protocol.RelayedClocks.Since()
-	for version, want := range map[int]int{since - 1: 0, since: 1} {
-		g := testcluster.Genesis(1)
-		g.Protocol = version
-		o := testcluster.Start(t, g, node.Options{}).Options
-		o.Coordinators = []int{0}
-		c := testcluster.Connect(t, o)
-		expectTrueTime(t, c)
-		if got := client.ClockRelays(t.Context(), c); got != want {
-			t.Errorf("at protocol version %d, the client asks %d relays, want %d", version, got, want)
-		}
-	}
 }
 
 func (g *twoGroups) nowNeedsNoRightToWrite() {

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/outcome"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -212,9 +211,7 @@ func (x *completion) timeToLive(ctx context.Context, id int64) (kv.Result, error
 func (x *completion) leaseKeys(ctx context.Context, c *Client, id int64) (keys [][]byte, _ error) {
 	for op, more := (kv.LeaseKeys{ID: id}), true; more; {
 		page, _, err := replyOf[kv.RangeReply](c.readPage(ctx, op, true))
-		if lacks(protocol.PagedReads, err) {
-			err = refusedBy(kv.CodeAnswerTooLarge)
-		} else if err == nil {
+		if err == nil {
 			err = x.count(page.KVs)
 		}
 		if err != nil {

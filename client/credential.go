@@ -7,7 +7,6 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -17,15 +16,10 @@ type credential struct {
 	key  ed25519.PrivateKey
 }
 
-// logIn makes a single-use login. It signs a legacy login only if the group agrees that it lacks the
-// other form, so one replica cannot obtain a signature that can be replayed.
+// logIn makes a single-use login.
 func (x credential) logIn(ctx context.Context, c *Client) (kv.AccessReply, error) {
 	reply, _, err := replyOf[kv.AccessReply](follow(c, func(c *Client) (kv.Result, error) { // the statements name the keyspace
-		result, err := x.persist(ctx, c)
-		if lacks(protocol.SingleUseLogins, err) {
-			return x.legacy(ctx, c)
-		}
-		return result, err
+		return x.persist(ctx, c)
 	}))
 	return reply, err
 }
@@ -69,18 +63,6 @@ func (x credential) singleUse(ctx context.Context, c *Client) (_ kv.Result, outd
 	}
 	result, err := c.Execute(ctx, signed(challenge.Salt))
 	return result, true, err
-}
-
-// legacy logs in before protocol version 5. It too tests a password with a read first.
-func (x credential) legacy(ctx context.Context, c *Client) (kv.Result, error) {
-	signature := x.sign(kv.LoginStatement(c.conn.Name, c.conn.Router.Signer.Public(), x.user))
-	if x.user == "" {
-		return c.Execute(ctx, kv.TokenLogin{Key: auth.NewSigner(x.key).Public(), Signature: signature})
-	}
-	if result, err := c.Execute(ctx, kv.Access{Do: kv.LoginSalt, User: x.user, Signature: signature}); err != nil {
-		return result, err
-	}
-	return c.Execute(ctx, kv.Access{Do: kv.Login, User: x.user, Signature: signature})
 }
 
 func (x credential) sign(statement []byte) [auth.SignatureSize]byte {

@@ -22,23 +22,19 @@ func (m *model) protectedClient() *Client {
 	return c
 }
 
-func TestLoginUsesTheNewestFormThatTheGroupHas(t *testing.T) {
-	for version, want := range map[int][]string{
-		protocol.V4:     {"kv.Access", "kv.As", "kv.TokenLogin"},
-		protocol.Newest: {"kv.LoginChallenge", "kv.SingleUseLogin", "kv.As", "kv.LoginChallenge", "kv.SingleUseLogin"},
-	} {
-		m, ctx := newModel(t, version), t.Context()
-		first, second := m.protectedClient(), m.client(otherKey, unlimited)
-		var ordered []string
-		m.before = func(_ string, op kv.Op) { ordered = append(ordered, fmt.Sprintf("%T", op)) }
-		salt, err := first.Login(ctx, kv.Root, "secret")
-		m.must(err)
-		m.must(first.AsLogin(kv.Root, salt).ShareLogin(ctx, "token"))
-		user, shared, err := second.LoginWithToken(ctx, "token")
-		m.must(err)
-		if user != kv.Root || shared != salt || !slices.Equal(ordered, want) {
-			t.Errorf("version %d: %v log %q in, with the salts %x and %x", version, ordered, user, salt, shared)
-		}
+func TestLoginsAreSingleUse(t *testing.T) {
+	m, ctx := newModel(t, protocol.Newest), t.Context()
+	first, second := m.protectedClient(), m.client(otherKey, unlimited)
+	var ordered []string
+	m.before = func(_ string, op kv.Op) { ordered = append(ordered, fmt.Sprintf("%T", op)) }
+	salt, err := first.Login(ctx, kv.Root, "secret")
+	m.must(err)
+	m.must(first.AsLogin(kv.Root, salt).ShareLogin(ctx, "token"))
+	user, shared, err := second.LoginWithToken(ctx, "token")
+	m.must(err)
+	want := []string{"kv.LoginChallenge", "kv.SingleUseLogin", "kv.As", "kv.LoginChallenge", "kv.SingleUseLogin"}
+	if user != kv.Root || shared != salt || !slices.Equal(ordered, want) {
+		t.Errorf("%v log %q in, with the salts %x and %x", ordered, user, salt, shared)
 	}
 }
 

@@ -86,8 +86,8 @@
 //
 // [Table.Txn] is atomic whatever the routes of its keys, and [Client.Transact] combines
 // keyspaces and tables. [Table.Update] retries a read-modify-write until it commits without
-// interference, and [Table.Snapshot] reads all shards as of one moment. Across shards they need
-// protocol version 3. The replicas finish or abort a transaction whose client stops.
+// interference, and [Table.Snapshot] reads all shards as of one moment.
+// The replicas finish or abort a transaction whose client stops.
 //
 // Besides the limits of [Client.Transact], these apply across shards:
 //
@@ -127,7 +127,7 @@ package client
 //
 //   - Opening a client, and its errors: client.go, directory.go, aliases.go, error.go, outcome.go, effect.go, backoff.go. Package
 //     internal/conn routes and sends the requests.
-//   - What the cluster supports: features.go, limits.go, versions.go.
+//   - What the cluster supports: limits.go, versions.go.
 //   - Keys and ranges: kv.go, complete.go, pages.go, keyorder.go, lightreads.go, stale.go, tombstones.go, space.go.
 //     streamguard.go keeps compactions from trimming a stream.
 //   - Leases, locks and time: lease.go, lock.go, clock.go, times.go.

@@ -62,7 +62,6 @@ var codeNext = map[kv.Code]string{
 	kv.CodeNotInManifest:   "use Client.Transact",
 	kv.CodeRepeatedPart:    "use Client.Transact",
 	kv.CodeDeadline:        "check the clocks of this computer and of the nodes; see `tagma doctor`",
-	kv.CodeLeasedKey:       "run `tagma upgrade`, or use that key in a transaction within its route or keyspace",
 }
 
 func refusedBy(code kv.Code) *Error {

@@ -105,7 +105,7 @@ func (c *Client) askPublisher(ctx context.Context, k *conn.Call) (_ events.Answe
 	a, ok := events.DecodeAnswer(out.Result)
 	switch {
 	case !ok:
-		out.Err = Refuse("use a machine.Publisher, run `tagma upgrade`, and enable the machine version that has its EventLog",
+		out.Err = Refuse("use a machine.Publisher, and enable the machine version that has its EventLog",
 			"%w: the cluster's machine publishes no events, or the result is too long", errors.ErrUnsupported)
 	case a.Status == events.Malformed:
 		out.Err = Refuse("send it with Client.Do", "the machine's Read does not accept the operation")

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"time"
 )
 
@@ -10,8 +9,3 @@ func SkewClock(c *Client, d time.Duration) { c.txns.skewMillis.Store(d.Milliseco
 
 // AssumeUpgrade makes a table's client behave as if it had seen an upgrade that a restore has undone.
 func AssumeUpgrade(t *Table) { t.tree.Store(newShardTree(t.tree.Load().table, true)) }
-
-// ClockRelays returns how many nodes Now would ask to relay its question.
-func ClockRelays(ctx context.Context, c *Client) int {
-	return len(c.clockRelays(ctx, c.conn.Members()))
-}

@@ -46,7 +46,7 @@ type delivery func() error
 //   - Polling, in which the replicas say when the revision has risen, and the follower reads the changes.
 //
 // Polling costs a round of reads for every write to the keyspace, but always works: it catches up from
-// any revision, passes coordinators and earlier releases, and finds out why a watch cannot go on. So
+// any revision, passes coordinators, and finds out why a watch cannot go on. So
 // whenever a subscription ends, for whatever reason, the follower polls until it has caught up, and
 // then subscribes again. For example, a delete of 10,000 watched keys ends the subscription before its
 // revision. The follower reads that revision in pages, and subscribes from the next one.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -27,7 +26,7 @@ type Selection struct {
 	Progress *Progress
 	// Opened, if not nil, is called by FollowOf whenever the replicas have begun to push the changes.
 	// From then on a compaction cannot end a watch that keeps up. If they do not begin to, for example
-	// because they run an earlier release, it is called once the watch has settled for reading.
+	// because the client uses a coordinator, it is called once the watch has settled for reading.
 	Opened func()
 	// Confirm, if not nil, is called by FollowOf each time the replicas have applied the user's permissions
 	// anew, which leaves out the keys that the user may not read at that moment. The call precedes the
@@ -115,7 +114,7 @@ func (l *revisionList) report(s *Selection) error {
 	return s.Received(size)
 }
 
-// RevisionsOf is [Client.Revisions] for a selection. From protocol version 2 on the replicas
+// RevisionsOf is [Client.Revisions] for a selection. The replicas
 // select the keys, so the changes of other keys cost little or nothing.
 func (c *Client) RevisionsOf(ctx context.Context, from, to int64, s Selection) (list []Revision, next int64, err error) {
 	list, err = follow(c, func(c *Client) (list []Revision, err error) { // a revision comes whole from one shard
@@ -134,7 +133,7 @@ const (
 
 func (c *Client) revisionsOfRanges(ctx context.Context, from, to int64, s *Selection) ([]Revision, int64, error) {
 	intervals := s.cover(maxReadRanges)
-	if len(intervals) == 1 || to-from < fewRevisions || !c.mayHave(protocol.PagedReads) {
+	if len(intervals) == 1 || to-from < fewRevisions {
 		return c.revisionsOf(ctx, from, to, s.hull(), s)
 	}
 	lists, nexts, errs := make([][]Revision, len(intervals)), make([]int64, len(intervals)), make([]error, len(intervals))
@@ -219,8 +218,8 @@ func (c *Client) changesOfSome(ctx context.Context, op kv.Changes, keys kv.Inter
 }
 
 // changesOp returns the operation that reads the changes of some keys, or of all if the replicas cannot select those.
-func (c *Client) changesOp(op kv.Changes, keys kv.Interval) kv.Op {
-	if len(keys.Key) > 0 && max(len(keys.Key), len(keys.End)) <= kv.MaxKey && c.mayHave(protocol.PagedReads) {
+func changesOp(op kv.Changes, keys kv.Interval) kv.Op {
+	if len(keys.Key) > 0 && max(len(keys.Key), len(keys.End)) <= kv.MaxKey {
 		return kv.KeyChanges{Changes: op, Keys: keys}
 	}
 	return op
@@ -241,14 +240,9 @@ func readsHistory(op kv.Op) bool {
 
 // changes reads one page, which may include the events of other keys.
 func (p *pager) changes(ctx context.Context, op kv.Changes, keys kv.Interval) (kv.ChangesReply, error) {
-	c := p.c
-	ask := c.changesOp(op, keys)
-	reply, _, err := replyOf[kv.ChangesReply](p.read(ctx, ask, op.From.Sub > 0))
-	if _, selective := ask.(kv.KeyChanges); selective && c.noteLack(protocol.PagedReads, ask, err) {
-		return p.changes(ctx, op, kv.Interval{})
-	}
+	reply, _, err := replyOf[kv.ChangesReply](p.read(ctx, changesOp(op, keys), op.From.Sub > 0))
 	if op.PrevKV && len(reply.Events) == 1 {
-		err = c.completePrev(ctx, &reply.Events[0])
+		err = p.c.completePrev(ctx, &reply.Events[0])
 	}
 	return reply, err
 }

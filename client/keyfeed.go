@@ -22,7 +22,7 @@ func (f keyFeed) begin(ctx context.Context, from int64) (reached int64, _ error)
 
 func (f keyFeed) opening(from int64) ([]byte, []changes.Span) {
 	ranges, hull := f.subscribedKeys()
-	op := f.c.changesOp(kv.Changes{From: kv.Position{Revision: from}, To: from - 1, PrevKV: f.selection.PrevKV}, hull)
+	op := changesOp(kv.Changes{From: kv.Position{Revision: from}, To: from - 1, PrevKV: f.selection.PrevKV}, hull)
 	return f.c.envelope(op).Encode(), ranges
 }
 

@@ -2,10 +2,8 @@ package client
 
 import (
 	"bytes"
-	"context"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -42,35 +40,3 @@ func wantsLastKeys(op kv.Range) bool {
 
 // pageSink takes a page and the store's revision.
 type pageSink = func(page kv.RangeReply, revision int64) error
-
-// orCounting reads a range, and again with its count if the cluster's protocol version cannot omit that.
-func orCounting(op kv.Range, yield pageSink, read func(kv.Range, pageSink) error) error {
-	began := false
-	err := read(op, func(page kv.RangeReply, revision int64) error {
-		began = true
-		return yield(page, revision)
-	})
-	if began || !mustCount(op, err) {
-		return err
-	}
-	op.NoCount = false
-	return read(op, yield)
-}
-
-// sendCounted answers a range with NoCount from a cluster that cannot omit the count. A Part would
-// begin at the lowest key there, so a descending one looks at all keys.
-func (c *Client) sendCounted(ctx context.Context, op kv.Range) (kv.Result, error) {
-	backwardPart := op.Part && op.Descending && streams(op)
-	op.NoCount, op.Part = false, op.Part && !backwardPart
-	result, err := c.send(ctx, op)
-	if reply, ok := result.Reply.(kv.RangeReply); ok && backwardPart && isCut(op, reply) {
-		reply.Rest = reply.Next
-		result.Reply = reply
-	}
-	return result, err
-}
-
-// mustCount reports whether a range was refused because NoCount needs protocol version 4.
-func mustCount(op kv.Range, err error) bool {
-	return omitsCount(op) && lacks(protocol.CheapPages, err)
-}

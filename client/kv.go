@@ -39,11 +39,7 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 		_, short := op.(kv.Access)
 		_, login := op.(kv.SingleUseLogin)
 		_, barrier := op.(kv.Barrier)
-		result, err := c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || login || barrier, Indexed: isIndexable(op)})
-		if read, ok := op.(kv.Range); ok && mustCount(read, err) {
-			return c.sendCounted(ctx, read)
-		}
-		return result, err
+		return c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || login || barrier, Indexed: isIndexable(op)})
 	}
 	if isKeepAlive(op) {
 		part := c.part

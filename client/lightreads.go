@@ -5,21 +5,15 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
-// readLightly sends a kv.Scan or a kv.ReadPart as the call k. It needs protocol.LightReads.
+// readLightly sends a kv.Scan or a kv.ReadPart as the call k.
 func (c *Client) readLightly(ctx context.Context, op kv.Op, k *conn.Call) (result kv.Result, err error) {
-	if !c.mayHave(protocol.LightReads) {
-		return result, errLacksFeature
-	}
 	if k.Op, err = c.encode(ctx, op); err != nil {
 		return result, err
 	}
-	result, err = c.result(ctx, k)
-	c.noteLack(protocol.LightReads, op, err)
-	return result, err
+	return c.result(ctx, k)
 }
 
 // scanShard is Execute for a kv.Range or kv.Barrier that goes to every shard of a table. See kv.Scan.
@@ -27,9 +21,6 @@ func (c *Client) scanShard(ctx context.Context, op kv.Op, maxAge time.Duration) 
 	result, err := c.scanOnce(ctx, kv.Scan{Op: op}, maxAge)
 	if locked, ok := result.Reply.(kv.ScanReply); ok {
 		result, err = c.scanOnce(ctx, kv.Scan{Op: op, Ticket: locked.Ticket}, 0)
-	}
-	if lacks(protocol.LightReads, err) {
-		return c.Execute(ctx, op)
 	}
 	return result, err
 }

@@ -23,6 +23,12 @@ func (c *Client) Limits(ctx context.Context) (kv.Limits, error) {
 	return limits, err
 }
 
+// groupLimits reads the limits of c's group, which include its protocol version.
+func (c *Client) groupLimits(ctx context.Context) (kv.Limits, error) {
+	limits, _, err := replyOf[kv.Limits](c.read(ctx, kv.GetLimits{}.Encode(), false))
+	return limits, err
+}
+
 func (c *Client) knownLimits() kv.Limits {
 	if limits := c.conn.Limits.Load(); limits != nil {
 		return *limits

@@ -15,7 +15,6 @@ import (
 // lease may have ended: the cluster says so, or has not answered for the time to live.
 func (c *Client) Keep(ctx context.Context, id int64) error {
 	ttl := kv.MinTTL * time.Second
-	lease := renewer{c: c, id: id}
 	alive := time.Now().Add(c.conn.Router.Timeout)
 	if g := c.conn.LastGrant.Load(); g != nil && g.ID == id && g.Until.After(alive) {
 		alive = g.Until // a busy cluster may take longer than the timeout for the first renewal
@@ -23,7 +22,7 @@ func (c *Client) Keep(ctx context.Context, id int64) error {
 	for {
 		asked := time.Now()
 		asking, cancel := context.WithDeadline(context.WithValue(ctx, endsWithLease{}, true), alive)
-		reply, err := lease.renew(asking)
+		reply, _, err := execute[kv.LeaseReply](asking, c, kv.KeepAlive{ID: id})
 		cancel()
 		switch {
 		case ctx.Err() != nil:

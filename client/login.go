@@ -30,7 +30,7 @@ func (c *Client) As(user string) *Client { return c.AsLogin(user, [16]byte{}) }
 
 // AsLogin is As for who logged in with one password, whose salt Login returned: with
 // another password the user is refused, also if somebody else logs in here with that.
-// From protocol version 5 on, that also holds once authentication has been disabled and enabled again.
+// That also holds once authentication has been disabled and enabled again.
 func (c *Client) AsLogin(user string, salt [16]byte) *Client {
 	as := *c
 	as.as = kv.As{User: user, Salt: salt}
@@ -41,7 +41,7 @@ func (c *Client) AsLogin(user string, salt [16]byte) *Client {
 // the user gets another password or the cluster's login-ttl has passed. Calls then fail with
 // kv.CodeNotLoggedIn and have no effect; another Login renews it, also beforehand.
 // The password does not leave this process: replicas are
-// shown a signature by a key that is made of it. From protocol version 5 on, it works only once.
+// shown a signature by a key that is made of it. It works only once.
 //
 // The salt that it returns tells this password from the user's earlier and later ones:
 // see AsLogin. The empty password always fails with kv.CodeLoginFailed.
@@ -75,11 +75,11 @@ func (c *Client) provePassword(ctx context.Context, user, password string, salt 
 		return salt, err
 	}
 	reply, err := credential{user, key}.logIn(ctx, c)
-	return cmp.Or(reply.Salt, salt), err // the reply to a legacy login has none
+	return cmp.Or(reply.Salt, salt), err
 }
 
 // HasEmptyPassword reports whether an earlier release stored the key of the empty password
-// for a user. Login refuses that password, but replicas see only keys, so an older client
+// for a user. Login refuses that password, but replicas see only keys, so a modified client
 // can use the account until its password is changed. Authentication must be enabled.
 //
 // Replicas do not reveal keys, so the check is a trial login, which is then undone.

@@ -95,7 +95,7 @@ func (p *pager) call(ctx context.Context, c *Client, k *conn.Call) (kv.Result, e
 // pages is Pages given the store's revision; if that is 0, the first part reports it.
 func (p *pager) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) error {
 	read := pageReader(p.readRange)
-	return orCounting(op, yield, func(op kv.Range, yield pageSink) error { return read.pagesOr(ctx, op, at, yield, read.lastOrSorted) })
+	return read.pagesOr(ctx, op, at, yield, read.lastOrSorted)
 }
 
 // pageReader reads one part of a range. With exact, it also returns the store's revision.
@@ -171,9 +171,7 @@ func (read pageReader) lastOrSorted(ctx context.Context, op kv.Range, revision i
 	last.NoCount, last.Limit = true, op.Limit+1
 	count := kv.Range{Interval: op.Interval, Revision: op.Revision, CountOnly: true}
 	whole, err := read.arranged(ctx, op, revision, last, count)
-	if mustCount(last, err) {
-		return read.sorted(ctx, op, revision, yield)
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	return yield(whole, revision)

@@ -118,7 +118,7 @@ func (r *proofRound) judge(ctx context.Context, a *proofAnswer) error {
 	if a.err != nil {
 		return a.err
 	}
-	if !r.c.conn.StillOwner(ctx, r.members.Config.Group) {
+	if !r.c.conn.StillOwner(r.members.Config.Group) {
 		return control.ProofNotServed
 	}
 	tooOld := r.c.conn.Fresh.Accept(r.mark, a.read, r.options.MaxAge, r.options.AllowLag)

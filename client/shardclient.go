@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shard"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -130,12 +129,6 @@ func (c *Client) explainRefusal(ctx context.Context, reply kv.Reply, err error) 
 	case p.mode != withHeader:
 	case errors.Is(err, kv.CodeNoShard):
 		return p.table.missingShard(ctx, p.node, err)
-	case lacks(protocol.Splits, err) && p.wraps(): // a restore may have undone the upgrade
-		if canGrow, unread := c.Keyspace(p.node.keyspace).shardsCanGrow(ctx); unread != nil {
-			return unexplained(err, unread)
-		} else if !canGrow {
-			return p.table.missingShard(ctx, p.node, err)
-		}
 	case needsUser(err):
 		if state, _ := deletionOf(c.Keyspace(p.node.keyspace)).state(ctx); state >= shardLocked {
 			return p.table.lockedShard(ctx, p.node, err)
@@ -152,9 +145,6 @@ func (c *Client) explainRefusal(ctx context.Context, reply kv.Reply, err error) 
 // shardHeader reads the encoded header of c's keyspace. It is empty if there is none.
 func (c *Client) shardHeader(ctx context.Context) ([]byte, error) {
 	reply, _, err := execute[kv.ShardReply](c.soon(ctx), c.Keyspace(string(c.conn.Name)), kv.GetShard{})
-	if lacks(protocol.Splits, err) {
-		return nil, nil
-	}
 	return reply.Header, err
 }
 

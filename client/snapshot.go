@@ -11,7 +11,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shard"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -41,8 +40,8 @@ const unpausedAttempts = 5
 // snapshotTimeout allows for a table that refuses to pause for 9 s after an abandoned snapshot.
 const snapshotTimeout = 15 * time.Second
 
-// Snapshot returns the table's state at a moment during the call. It needs protocol version 3, and
-// otherwise fails with errors.ErrUnsupported. The table's user must be allowed to read all keys.
+// Snapshot returns the table's state at a moment during the call. The table's user
+// must be allowed to read all keys.
 //
 // If the table changes meanwhile, Snapshot keeps new transactions across shards from it until the
 // running ones have ended. It then pauses all writes
@@ -60,7 +59,7 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 	for retry := newBackoff(ctx, t.home); ; {
 		var rest time.Duration
 		revisions, err := t.unlockedRevisions(ctx)
-		if lacks(protocol.LightReads, err) || revisions == nil && err == nil && denied != nil {
+		if revisions == nil && err == nil && denied != nil {
 			revisions, err = t.idleRevisions(ctx)
 		}
 		if revisions == nil && err == nil && denied == nil {
@@ -69,8 +68,6 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 			}
 		}
 		switch {
-		case lacks(protocol.Transactions, err):
-			return nil, Refuse("run `tagma upgrade`", "%w: a snapshot of a table needs protocol version 3", errors.ErrUnsupported)
 		case err != nil:
 			return nil, t.explain(ctx, err)
 		case revisions != nil:
@@ -96,7 +93,7 @@ func (t *Table) stableRevisions(ctx context.Context) (shardRevisions, error) {
 var errLocked = errors.New("the shard has a write lock")
 
 // unlockedRevisions is stableRevisions, but returns nil where that would wait, and so spends none of
-// the time for which readers may stop writers. It needs protocol.LightReads.
+// the time for which readers may stop writers.
 func (t *Table) unlockedRevisions(ctx context.Context) (shardRevisions, error) {
 	revisions, err := t.readTwice(func(c *Client) (int64, error) {
 		result, err := c.scanOnce(ctx, kv.Scan{Op: kv.Barrier{Keys: allKeys}}, 0)

@@ -2,13 +2,11 @@ package client
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -63,7 +61,7 @@ func (c *Client) spaceReports(ctx context.Context) (u Usage, reports []control.U
 	}
 	weak := c.Config().Size().Weak()
 	if len(reports) < weak {
-		return u, nil, Refuse("see `tagma status`, and `tagma upgrade` for nodes that run an older release", "too few replicas reported the keyspace's size: %s", c.conn.Members().Reachable())
+		return u, nil, Refuse("see `tagma status`", "too few replicas reported the keyspace's size: %s", c.conn.Members().Reachable())
 	}
 	vouched := func(figure func(control.UsageReport) int64) int64 {
 		values := make([]int64, len(reports))
@@ -83,15 +81,12 @@ func (c *Client) spaceReports(ctx context.Context) (u Usage, reports []control.U
 }
 
 // AwaitCompaction returns once all compacted history is deleted and no longer counts
-// against the quota. At protocol version 1 the error wraps errors.ErrUnsupported.
+// against the quota.
 func (c *Client) AwaitCompaction(ctx context.Context) error { return c.sweep(ctx, kv.Sweep{}) }
 
 func (c *Client) sweep(ctx context.Context, op kv.Sweep) error {
 	for {
 		reply, _, err := execute[kv.SweepReply](ctx, c, op)
-		if lacks(protocol.Sweeps, err) {
-			return Refuse("run `tagma upgrade`", "%w: freeing space on request needs protocol version 2", errors.ErrUnsupported)
-		}
 		if err != nil || reply.Done {
 			return err
 		}

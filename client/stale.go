@@ -49,11 +49,7 @@ func (c *Client) RangeStale(ctx context.Context, op kv.Range, maxAge time.Durati
 		if err != nil {
 			return kv.Result{}, err
 		}
-		result, err := c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Indexed: true, MaxAge: maxAge})
-		if mustCount(op, err) {
-			return c.sendCounted(ctx, op)
-		}
-		return result, err
+		return c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Indexed: true, MaxAge: maxAge})
 	}))
 }
 

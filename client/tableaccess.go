@@ -171,24 +171,3 @@ func rootUser(name string, secret kv.Secret) []kv.Access {
 func (r accessRules) enable(ctx context.Context, root kv.Secret) error {
 	return r.ensure(ctx, append(rootUser(kv.Root, root), kv.Access{Do: kv.AccessEnable})...)
 }
-
-func (r accessRules) deleteUsersAndRoles(ctx context.Context, keep ...string) error {
-	if err := r.deleteRoles(ctx, keep...); err != nil {
-		return err
-	}
-	return r.deleteListed(ctx, kv.UserList, keep, func(name string) kv.Access { return kv.Access{Do: kv.UserDelete, User: name} })
-}
-
-func (r accessRules) deleteRoles(ctx context.Context, keep ...string) error {
-	return r.deleteListed(ctx, kv.RoleList, keep, func(name string) kv.Access { return kv.Access{Do: kv.RoleDelete, Role: name} })
-}
-
-func (r accessRules) deleteListed(ctx context.Context, list kv.Verb, keep []string, remove func(name string) kv.Access) error {
-	reply, _, err := execute[kv.AccessReply](ctx, r.c, kv.Access{Do: list})
-	for _, name := range reply.Names {
-		if err == nil && !slices.Contains(keep, name) {
-			err = r.ensure(ctx, remove(name))
-		}
-	}
-	return err
-}

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/catalog"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -42,8 +41,7 @@ type TableOptions struct {
 	// shards before the table becomes visible. The new Table then acts for root.
 	// A keyspace that has authentication requires it; see [ErrOpenTable].
 	RootPassword string
-	// Fixed makes a table whose shards never split, which programs built before protocol
-	// version 3 can open. Before that version is enabled, every table is fixed.
+	// Fixed makes a table whose shards never split, for programs that rely on their number.
 	Fixed bool
 }
 
@@ -59,8 +57,8 @@ func (c *Client) CreateTable(ctx context.Context, name string, o TableOptions) (
 	return c.createTable(ctx, name, o, growingFormat)
 }
 
-// createTable makes a table of the newest format that the cluster and the options allow, up to a given one.
-func (c *Client) createTable(ctx context.Context, name string, o TableOptions, newest int) (*Table, error) {
+// createTable makes a table of the given format, unless the options ask for a fixed one.
+func (c *Client) createTable(ctx context.Context, name string, o TableOptions, format int) (*Table, error) {
 	d := descriptor{fixedFormat, newTableID(), o.TableLayout}
 	if d.Shards = cmp.Or(d.Shards, DefaultShards); d.RouteSeparator != "" {
 		d.RouteDepth = cmp.Or(d.RouteDepth, 1)
@@ -91,9 +89,11 @@ func (c *Client) createTable(ctx context.Context, name string, o TableOptions, n
 		}
 	}
 	if !o.Fixed {
-		if err := d.growIfPossible(ctx, home, o.Shards, newest); err != nil {
-			return nil, err
-		}
+		d.Format = format
+	}
+	if !o.Fixed && o.Shards == 0 {
+		groups, all := home.conn.Router.Owners(ctx, string(home.conn.Name), DefaultShards)
+		d.chooseShards(string(home.conn.Name), groups, all)
 	}
 	if _, _, err := c.tableIndex().Put(ctx, kv.Put{Key: catalog.IndexKey(name, d.ordered())}); err != nil {
 		return nil, err
@@ -120,24 +120,6 @@ func (c *Client) createTable(ctx context.Context, name string, o TableOptions, n
 		_ = c.ControlPlane().CorrectIndex(ctx, name) // otherwise a gateway's next listing does it
 	}
 	return t, nil
-}
-
-// growIfPossible chooses the format and, unless it is given, the number of shards.
-func (d *descriptor) growIfPossible(ctx context.Context, home *Client, shards, newest int) error {
-	limits, err := home.groupLimits(ctx)
-	if err != nil || !protocol.Has(limits.Protocol, protocol.Splits) {
-		return err
-	}
-	d.Format = growingFormat
-	if protocol.Has(limits.Protocol, protocol.OrderedShards) {
-		d.Format = newest
-	}
-	if shards != 0 {
-		return nil
-	}
-	groups, all := home.conn.Router.Owners(ctx, string(home.conn.Name), DefaultShards)
-	d.chooseShards(string(home.conn.Name), groups, all)
-	return nil
 }
 
 func tableExists(name string) error {
@@ -296,9 +278,7 @@ func abandonCreation(ctx context.Context, home *Client, d descriptor, password s
 			}
 			c = c.As(kv.Root)
 		}
-		if _, err = c.Execute(ctx, kv.Drop{}); lacks(protocol.Drops, err) {
-			err = rulesOf(c).ensure(ctx, kv.Access{Do: kv.AccessDisable}, kv.Access{Do: kv.UserDelete, User: kv.Root})
-		}
+		_, err = c.Execute(ctx, kv.Drop{})
 		if needsUser(err) {
 			return nil
 		}

@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -22,8 +19,7 @@ import (
 // table that has deletion protection.
 //
 // It works at the quota and on a full disk. If it is interrupted, any key that may delete
-// the table can repeat it. Before protocol version 3, an empty, locked keyspace remains of
-// each shard, and locking it needs a little free space after the keys are deleted.
+// the table can repeat it.
 func (c *Client) DeleteTable(ctx context.Context, name string) error {
 	home, err := c.tableHome(name)
 	if err != nil {
@@ -143,7 +139,7 @@ func (t *Table) drop(ctx context.Context, opened int64, last []byte) error {
 	if err := t.destroy(ctx, stored, index, entries, last); err != nil {
 		next := "repeat the deletion"
 		if lacksSpace(err) {
-			next = "free disk space or raise the quota, or run `tagma upgrade`, and repeat the deletion"
+			next = "free disk space or raise the quota, and repeat the deletion"
 		}
 		return &Error{Outcome: OutcomeUnknown, Err: err, Cause: "the table may be partly deleted (" + causeOf(err) + ")", Next: next}
 	}
@@ -195,7 +191,6 @@ func (t *Table) deleteShards(ctx context.Context, last []byte) error {
 			return except(deletionOf(c).drop(ctx), kv.CodeNoShard) // a concurrent deletion is ahead
 		},
 	}
-	// Before protocol version 3 no table grows, and on a full disk one shard's deletion may need the space that another's frees.
 	if last != nil && t.layout.grows() {
 		walk.last = new(t.tree.Load().table.Locate(last))
 	}
@@ -222,19 +217,10 @@ func (t *Table) deleteHome(ctx context.Context) error {
 	} else if err := t.checkNotReplaced(ctx); err != nil {
 		return err
 	}
-	if reply, _, err := execute[kv.TxnReply](ctx, t.home, kv.Drop{Revision: revision}); err == nil && !reply.Succeeded {
+	reply, _, err := execute[kv.TxnReply](ctx, t.home, kv.Drop{Revision: revision})
+	if err == nil && !reply.Succeeded {
 		return errHomeChanged
-	} else if !lacks(protocol.Drops, err) {
-		return err
 	}
-	if err := rulesOf(t.home).ensure(ctx, kv.Access{Do: kv.AccessDisable}); err != nil {
-		return err
-	}
-	if err := rulesOf(t.home).deleteUsersAndRoles(ctx); err != nil {
-		return err
-	}
-	_, _, err = t.home.Txn(ctx, kv.Txn{Compares: []kv.Compare{{Interval: descriptorKey, Target: kv.TargetMod, Number: current.Mod}},
-		Then: []kv.Op{kv.DeleteRange{Interval: allKeys}}})
 	return err
 }
 
@@ -270,7 +256,7 @@ const (
 	shardDeleted                     // nobody can
 )
 
-// Before protocol version 3, the salt of the user root records the state, because anybody may read it.
+// A deletion before protocol version 3 could only lock a shard, and has recorded the state in the salt of the user root.
 var (
 	lockedSalt  = [16]byte([]byte("table is locked."))
 	deletedSalt = [16]byte([]byte("table is deleted"))
@@ -325,25 +311,7 @@ func (d shardDeletion) runFrom(ctx context.Context, state shardState) (err error
 			return err
 		}
 	}
-	if err = d.drop(ctx); !lacks(protocol.Drops, err) {
-		return err
-	}
-	if state != shardLocked {
-		if err := d.lock(ctx, state); err != nil {
-			return err
-		}
-		if d.c, err = d.loginAsDeleter(ctx); err != nil {
-			return except(err, kv.CodeLoginFailed) // a root without a password cannot get one; it is empty
-		}
-	}
-	if err := rulesOf(d.c).deleteUsersAndRoles(ctx, kv.Root); err != nil {
-		return err
-	}
-	if err := d.empty(ctx); err != nil {
-		return err
-	}
-	nobody := ed25519.NewKeyFromSeed([]byte(rand.Text() + rand.Text())[:ed25519.SeedSize])
-	return rulesOf(d.c).ensure(ctx, kv.Access{Do: kv.UserKey, User: kv.Root, Secret: kv.Secret{Key: auth.NewSigner(nobody).Public(), Salt: deletedSalt}})
+	return d.drop(ctx)
 }
 
 // deleterKey is root's key in a locked shard. It is no secret, so that any client can finish
@@ -356,57 +324,4 @@ func (d shardDeletion) deleterKey() ed25519.PrivateKey {
 func (d shardDeletion) loginAsDeleter(ctx context.Context) (*Client, error) {
 	_, err := credential{kv.Root, d.deleterKey()}.logIn(ctx, d.c.As(""))
 	return d.c.As(kv.Root), err
-}
-
-// lock gives root the deleter's key. A protected shard is emptied before that.
-func (d shardDeletion) lock(ctx context.Context, state shardState) error {
-	secret := kv.Secret{Key: auth.NewSigner(d.deleterKey()).Public(), Salt: lockedSalt}
-	if state == shardProtected {
-		if err := rulesOf(d.c).deleteRoles(ctx, kv.Root); err != nil {
-			return err
-		}
-		if err := d.empty(ctx); err != nil {
-			return err
-		}
-		return rulesOf(d.c).ensure(ctx, kv.Access{Do: kv.UserKey, User: kv.Root, Secret: secret})
-	}
-	lock := func() error {
-		if err := rulesOf(d.c).ensure(ctx, kv.Access{Do: kv.UserDelete, User: kv.Root}); err != nil {
-			return err
-		}
-		return rulesOf(d.c).enable(ctx, secret)
-	}
-	if err := lock(); !lacksSpace(err) {
-		return err
-	}
-	if err := d.empty(ctx); err != nil {
-		return err
-	}
-	return lock()
-}
-
-// empty deletes all keys and their history with operations that need no space.
-func (d shardDeletion) empty(ctx context.Context) error {
-	first, _, err := d.c.Range(ctx, kv.Range{Interval: allKeys, Limit: 1, KeysOnly: true, Part: true})
-	if err != nil {
-		return err
-	}
-	// Compaction keeps the newest revision's events, so that revision deletes a single key.
-	steps := []kv.Op{kv.DeleteRange{Interval: allKeys}, kv.Put{Key: allKeys.Key}, kv.DeleteRange{Interval: allKeys}}
-	if len(first.KVs) > 0 {
-		rest := kv.Interval{Key: append(first.KVs[0].Key, 0), End: allKeys.End}
-		steps = []kv.Op{kv.DeleteRange{Interval: rest}, kv.DeleteRange{Interval: allKeys}}
-	}
-	for _, op := range steps {
-		if _, err := d.c.Execute(ctx, op); err != nil && !errors.Is(err, ErrNoSpace) {
-			return err
-		}
-	}
-	if err := compactAllBut(ctx, d.c, 0); err != nil {
-		return err
-	}
-	if err := d.c.sweep(ctx, kv.Sweep{Defragment: true}); !errors.Is(err, errors.ErrUnsupported) {
-		return err
-	}
-	return nil
 }

@@ -22,18 +22,20 @@ func (m *model) expectKeys() {
 // The client knows shards that a deletion has locked, and that the restore of an older backup does not replace.
 func TestNoFailedReadMakesARestoredTableLookDeleted(t *testing.T) {
 	key := []byte("a/1")
-	for name, before := range map[string]struct{ version, splits int }{
-		"root": {protocol.Newest, 0}, "split": {protocol.Newest, 1}, "fixed table": {protocol.V3 - 1, 0},
+	for name, before := range map[string]struct {
+		fixed  bool
+		splits int
+	}{
+		"root": {}, "split": {splits: 1}, "fixed table": {fixed: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			readfault.Each(t, func(ctx context.Context) {
-				m := newModel(t, before.version)
-				m.filledTable()
+				m := newModel(t, protocol.Newest)
+				m.filledTableOf(before.fixed)
 				for range before.splits {
 					m.splitAll(1)
 				}
 				restore := m.backUp()
-				m.protocol = protocol.Newest
 				table, err := m.client(firstKey, unlimited).UpgradeTable(t.Context(), "t")
 				m.must(err)
 				m.splitAll(2)

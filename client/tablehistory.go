@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/catalog"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -29,7 +28,7 @@ type TableHistory struct {
 	Uneven bool
 }
 
-// History reads the periods from all shards. Before protocol version 8, they are 0.
+// History reads the periods from all shards.
 func (t *Table) History(ctx context.Context) (TableHistory, error) {
 	var mu sync.Mutex
 	var found []TableHistory
@@ -59,9 +58,6 @@ func shorterPeriod(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), 
 
 func shardHistory(ctx context.Context, c *Client) (TableHistory, error) {
 	reply, _, err := execute[kv.RetentionReply](c.soon(ctx), c, kv.GetRetention{})
-	if lacks(protocol.TableHistories, err) {
-		_, err = c.currentRevision(ctx) // the shard may have split
-	}
 	return TableHistory{Period: periodOf(reply.Millis), Stream: periodOf(reply.StreamMillis)}, err
 }
 
@@ -76,7 +72,7 @@ func periodOf(millis int64) time.Duration {
 // With 0, it follows the cluster's setting table-history again. The history counts towards quotas, and a shorter
 // period frees space at once. A table with a stream keeps at least the stream's period, whatever its own is.
 //
-// It needs protocol version 8, a table that grows and, if the table has users, the root role. It works at
+// It needs a table that grows and, if the table has users, the root role. It works at
 // the quota. If it is interrupted, repeat it.
 func (t *Table) SetHistory(ctx context.Context, period time.Duration) error {
 	return t.storePeriod(ctx, period, false)
@@ -110,9 +106,6 @@ func (t *Table) storePeriod(ctx context.Context, period time.Duration, stream bo
 	}
 	return t.explain(ctx, partialFailure(t.eachShard(func(c *Client) error {
 		_, err := c.Execute(c.soon(ctx), kv.SetRetention{Millis: millis, Stream: stream})
-		if lacks(protocol.TableHistories, err) {
-			return tableError(errors.ErrUnsupported, "run `tagma upgrade`", "a table can have its own history only from protocol version %d on", protocol.TableHistories.Since())
-		}
 		return err
 	})))
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
@@ -142,21 +141,18 @@ func TestMovedShardKeepsItsPeriod(t *testing.T) {
 
 func TestSetHistoryExplainsItsRefusals(t *testing.T) {
 	for name, c := range map[string]struct {
-		protocol int
-		fixed    bool
-		period   time.Duration
-		want     error
-		next     string
+		fixed  bool
+		period time.Duration
+		want   error
+		next   string
 	}{
-		"too short":          {protocol.Newest, false, time.Second - 1, client.ErrTableArgument, "from 1s to 87600h"},
-		"too long":           {protocol.Newest, false, 87601 * time.Hour, client.ErrTableArgument, "from 1s to 87600h"},
-		"fixed table":        {protocol.Newest, true, time.Hour, client.ErrTableArgument, "`tagma table upgrade t --keyspace=default`"},
-		"before the upgrade": {protocol.V7, false, time.Hour, errors.ErrUnsupported, "`tagma upgrade`"},
+		"too short":   {false, time.Second - 1, client.ErrTableArgument, "from 1s to 87600h"},
+		"too long":    {false, 87601 * time.Hour, client.ErrTableArgument, "from 1s to 87600h"},
+		"fixed table": {true, time.Hour, client.ErrTableArgument, "`tagma table upgrade t --keyspace=default`"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Run(t, func(t *testing.T, network *bubble.Network) {
 				genesis := testcluster.Genesis(1)
-				genesis.Protocol = c.protocol
 				s := startSites(t, network, genesis, 0)
 				options := client.TableOptions{TableLayout: client.TableLayout{Shards: 1}, Fixed: c.fixed}
 				table, err := testcluster.Connect(t, s.Options).CreateTable(t.Context(), "t", options)

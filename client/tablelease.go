@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -39,7 +37,6 @@ type leaseCall struct {
 	op    kv.Op
 
 	home   *shardNode // of the route, once it has answered
-	plain  bool       // it does not say where the copies are
 	origin uint8
 
 	mu     sync.Mutex
@@ -50,7 +47,7 @@ type leaseCall struct {
 
 func (x *leaseCall) run(ctx context.Context) (kv.Result, error) {
 	result, err := follow(x.route, func(s *Client) (kv.Result, error) { return x.askHome(ctx, s) })
-	if err != nil || x.plain || x.reach.Within(x.home.Place) {
+	if err != nil || x.reach.Within(x.home.Place) {
 		return result, err
 	}
 	errs := x.askOthers(ctx)
@@ -85,14 +82,7 @@ func (x *leaseCall) run(ctx context.Context) (kv.Result, error) {
 // askHome sends the operation to the route's shard.
 func (x *leaseCall) askHome(ctx context.Context, s *Client) (kv.Result, error) {
 	x.home = s.part.node
-	if x.plain = !s.mayHave(protocol.SplitLeases); x.plain {
-		return s.send(ctx, x.op)
-	}
-	op := kv.TableLease{Op: x.op, Route: x.route.part.point.Bits}
-	result, err := s.send(ctx, op)
-	if x.plain = s.noteLack(protocol.SplitLeases, op, err); x.plain {
-		return s.send(ctx, x.op)
-	}
+	result, err := s.send(ctx, kv.TableLease{Op: x.op, Route: x.route.part.point.Bits})
 	reply, _, err := replyOf[kv.TableLeaseReply](result, err)
 	if err == nil {
 		result.Reply, x.origin, x.reach = reply.Lease, reply.Origin, x.reachOf(reply)
@@ -160,56 +150,4 @@ func (c *Client) eachLeaseCopy(ctx context.Context, id int64, do func(*Client) e
 		defer mu.Unlock()
 		return do(s)
 	}, append(x.copies, x.home)...)...)
-}
-
-// renewer is the state of Client.Keep. Shards before protocol version 4 do not say where the copies
-// of a lease are, so it looks for them when a shard in which it has renewed the lease splits.
-type renewer struct {
-	c      *Client
-	id     int64
-	shards []*shardNode // below which copies may hold keys
-}
-
-func (r *renewer) renew(ctx context.Context) (kv.LeaseReply, error) {
-	op := kv.KeepAlive{ID: r.id}
-	if !r.c.part.isRoute() {
-		reply, _, err := execute[kv.LeaseReply](ctx, r.c, op)
-		return reply, err
-	}
-	x := leaseCall{route: r.c, op: op}
-	reply, _, err := replyOf[kv.LeaseReply](x.run(ctx))
-	if err == nil {
-		err = r.renewOthers(ctx, x.home)
-	}
-	if err == nil && x.plain {
-		r.shards = append(r.shards, x.home)
-	}
-	return reply, err
-}
-
-// renewOthers renews the copies outside home that hold keys, and forgets the rest.
-func (r *renewer) renewOthers(ctx context.Context, home *shardNode) error {
-	var mu sync.Mutex
-	var holders []*shardNode
-	err := cmp.Or(r.c.eachBelow(func(s *Client) error {
-		if s.part.node.Within(home.Place) {
-			return nil
-		}
-		page, _, err := execute[kv.RangeReply](ctx, s, kv.LeaseKeys{ID: r.id})
-		if err == nil && len(page.KVs)+len(page.Rest) == 0 {
-			return nil
-		} else if err == nil || errors.Is(err, kv.CodeDenied) { // there are keys, which the user may only write
-			_, err = s.Execute(ctx, kv.KeepAlive{ID: r.id})
-		}
-		if err == nil {
-			mu.Lock()
-			defer mu.Unlock()
-			holders = append(holders, s.part.node)
-		}
-		return err
-	}, r.shards...)...)
-	if err == nil || errors.Is(err, errShardGone) { // a recovery has undone the split
-		r.shards = holders
-	}
-	return err
 }

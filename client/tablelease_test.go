@@ -28,9 +28,14 @@ type leasedTable struct {
 }
 
 func newLeasedTable(t *testing.T, version, foreignKeys int) *leasedTable {
-	m := newModel(t, version)
+	m := newModel(t, protocol.Newest)
 	x := &leasedTable{model: m, table: m.create(TableOptions{TableLayout: TableLayout{Shards: 1, RouteSeparator: "/"}})}
-	m.must(x.through(homeRoute, kv.Grant{ID: leaseID, TTL: leaseTTL}))
+	if m.protocol = version; protocol.Has(version, protocol.SplitLeases) {
+		m.must(x.through(homeRoute, kv.Grant{ID: leaseID, TTL: leaseTTL}))
+	} else { // as the clients of that version did
+		_, err := x.table.route([]byte(homeRoute)).current().send(t.Context(), kv.Grant{ID: leaseID, TTL: leaseTTL})
+		m.must(err)
+	}
 	m.must(x.attach(homeRoute))
 	for i := range foreignKeys {
 		m.must(x.attach(fmt.Sprintf("guest%02d/", i)))
@@ -124,7 +129,9 @@ func TestLeaseFromBeforeTheUpgradeIsSafeAmongMany(t *testing.T) {
 		}
 	}
 	for id := int64(100); id < 100+1024; id++ { // a split looks only at these, because they end later
-		run(kv.Grant{ID: id, TTL: 1000}, kv.Put{Key: fmt.Append(nil, homeRoute, "many", id), Lease: id})
+		_, err := route.current().send(t.Context(), kv.Grant{ID: id, TTL: 1000})
+		x.must(err)
+		run(kv.Put{Key: fmt.Append(nil, homeRoute, "many", id), Lease: id})
 	}
 	x.protocol = protocol.Newest
 	x.splitAll(1)
@@ -150,22 +157,21 @@ func TestLeaseExpiresInEveryShard(t *testing.T) {
 }
 
 func TestLeaseOfOneRouteTakesOneRequest(t *testing.T) {
-	for _, versions := range [][2]int{{protocol.V3, protocol.V3}, {protocol.V3, protocol.Newest}, {protocol.Newest, protocol.Newest}} {
-		x := newLeasedTable(t, versions[0], 0)
+	for _, granted := range []int{protocol.V3, protocol.Newest} {
+		x := newLeasedTable(t, granted, 0)
 		x.must(x.attach(homeRoute + "second"))
-		r := renewer{c: x.table.route([]byte(homeRoute)), id: leaseID}
+		x.protocol = protocol.Newest
+		route := x.table.route([]byte(homeRoute))
 		renew := func() {
-			_, err := r.renew(t.Context())
+			_, err := route.Execute(t.Context(), kv.KeepAlive{ID: leaseID})
 			x.must(err)
 		}
-		renew()
-		x.protocol = versions[1]
 		x.splitAll(2)
 		renew()
 		before := x.calls
 		renew()
-		if _, err := r.c.Revoke(t.Context(), leaseID); err != nil || x.calls != before+2 {
-			t.Errorf("versions %v: a renewal and a revocation took %d requests: %v", versions, x.calls-before, err)
+		if _, err := route.Revoke(t.Context(), leaseID); err != nil || x.calls != before+2 {
+			t.Errorf("granted at version %d: a renewal and a revocation took %d requests: %v", granted, x.calls-before, err)
 		}
 		x.expectKeys()
 	}
@@ -217,15 +223,14 @@ func TestLeaseRevocationCanBeRepeated(t *testing.T) {
 	}
 }
 
-func TestLeaseThatIsKeptSurvivesSplitsAndTheUpgrade(t *testing.T) {
+func TestLeaseThatIsKeptSurvivesSplits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newLeasedTable(t, protocol.V3, guests)
+		x := newLeasedTable(t, protocol.Newest, guests)
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- x.table.route([]byte(homeRoute)).Keep(ctx, leaseID) }()
-		for _, version := range []int{protocol.V3, protocol.V3, protocol.Newest} {
+		for range 3 {
 			synctest.Wait()
-			x.protocol = version
 			x.splitAll(1)
 			x.outlive(func() {
 				<-time.After(leaseTTL * time.Second / 3)

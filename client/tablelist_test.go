@@ -49,9 +49,9 @@ var cursorReads = map[string]func(m *model, op kv.Range, meanwhile func()) (Tabl
 
 func TestWatchGoesOnFromARead(t *testing.T) {
 	for name, read := range cursorReads {
-		for variant := range 16 {
+		for variant := range 8 {
 			synctest.Test(t, func(t *testing.T) {
-				m := newModel(t, []int{protocol.Newest, protocol.V3}[variant/8])
+				m := newModel(t, protocol.Newest)
 				table := m.create(byFirstPart)
 				keys, op := m.fill(table, 12, 1), kv.Range{Interval: allKeys, Descending: variant&1 != 0, NoCount: variant&2 != 0}
 				if variant&4 != 0 {
@@ -147,26 +147,25 @@ func (m *model) longTable(layout TableLayout) (table *Table, keys []string) {
 func TestLimitedReadsInBothDirections(t *testing.T) {
 	testenv.Slow(t)
 	for _, layout := range []TableLayout{{Shards: 1, RouteSeparator: "/"}, {Shards: 1}, {Shards: 2}} {
-		m, passed := newModel(t, protocol.V3), 0
+		m, passed := newModel(t, protocol.Newest), 0
 		table, keys := m.longTable(layout)
 		for _, rows := range m.keyspaces {
 			rows.Rows = countedRows{rows.Rows, &passed}
 		}
-		for variant := range 8 {
-			m.protocol = []int{protocol.V3, protocol.Newest}[variant/4]
+		for variant := range 4 {
 			for _, limit := range []int{3, 150, 300} {
 				op := kv.Range{Interval: kv.Prefix([]byte("q/")), Limit: int64(limit), Descending: variant&1 != 0, NoCount: variant&2 != 0}
 				passed = 0
 				got, err := m.list(table, op, "")
 				if err != nil || !slices.Equal(keysOf(got.KVs), keys[:limit]) || got.More != (limit < 300) || !op.NoCount && got.Count != 300 {
-					t.Fatalf("%+v, version %d, %+v: %d of %d keys, more: %t, %v", layout, m.protocol, op, len(got.KVs), got.Count, got.More, err)
+					t.Fatalf("%+v, %+v: %d of %d keys, more: %t, %v", layout, op, len(got.KVs), got.Count, got.More, err)
 				}
 				if limit > 3 {
 					continue
 				}
 				page, _, err := table.Range(t.Context(), op)
-				if err != nil || !slices.Equal(keysOf(page.KVs), keys[:3]) || string(page.Next) != keys[3] || variant >= 6 && passed > 12*layout.Shards {
-					t.Errorf("%+v, version %d, %+v: a page of %d keys after %d rows, %v", layout, m.protocol, op, len(page.KVs), passed, err)
+				if err != nil || !slices.Equal(keysOf(page.KVs), keys[:3]) || string(page.Next) != keys[3] || op.NoCount && passed > 12*layout.Shards {
+					t.Errorf("%+v, %+v: a page of %d keys after %d rows, %v", layout, op, len(page.KVs), passed, err)
 				}
 			}
 			slices.Reverse(keys)
@@ -186,22 +185,20 @@ func TestCountedLastKeysLeaveOtherValuesUnread(t *testing.T) {
 	}
 }
 
-func TestDescendingPartsMeanTheSameInEveryVersion(t *testing.T) {
-	m := newModel(t, protocol.V3)
+func TestDescendingPartsCoverTheRange(t *testing.T) {
+	m := newModel(t, protocol.Newest)
 	table, keys := m.longTable(TableLayout{Shards: 1, RouteSeparator: "/"})
 	slices.Reverse(keys)
-	for _, m.protocol = range []int{protocol.V3, protocol.Newest} {
-		var got []string
-		op := kv.Range{Interval: kv.Prefix([]byte("q/")), Descending: true, NoCount: true, Part: true}
-		for more := true; more && len(got) <= len(keys); {
-			page, _, err := table.Range(t.Context(), op)
-			m.must(err)
-			got, more = append(got, keysOf(page.KVs)...), len(page.Rest) > 0
-			op.Interval = keyOrder(true).from(op.Interval, page.Rest)
-		}
-		if !slices.Equal(got, keys) {
-			t.Errorf("version %d gives %d keys from %.6s on, want %d from %.6s on", m.protocol, len(got), got[0], len(keys), keys[0])
-		}
+	var got []string
+	op := kv.Range{Interval: kv.Prefix([]byte("q/")), Descending: true, NoCount: true, Part: true}
+	for more := true; more && len(got) <= len(keys); {
+		page, _, err := table.Range(t.Context(), op)
+		m.must(err)
+		got, more = append(got, keysOf(page.KVs)...), len(page.Rest) > 0
+		op.Interval = keyOrder(true).from(op.Interval, page.Rest)
+	}
+	if !slices.Equal(got, keys) {
+		t.Errorf("got %d keys from %.6s on, want %d from %.6s on", len(got), got[0], len(keys), keys[0])
 	}
 }
 

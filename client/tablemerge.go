@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -106,7 +105,7 @@ func (t *Table) scanRevisions(ctx context.Context, op kv.Range, given tableCurso
 	})
 }
 
-// merge yields pages in key order, which may descend from protocol version 4 on. The last has no
+// merge yields pages in key order, which may descend. The last has no
 // pairs, and carries Count and More.
 func (t *Table) merge(ctx context.Context, op kv.Range, at shardRevisions, yield func(kv.RangeReply) error) error {
 	var scans []*shardScan
@@ -120,9 +119,6 @@ func (t *Table) merge(ctx context.Context, op kv.Range, at shardRevisions, yield
 // transaction across keyspaces may still be a lock, which a read at a revision would ignore.
 func (c *Client) settledRevision(ctx context.Context, keys kv.Interval) (int64, error) {
 	result, err := c.scanShard(c.soon(ctx), kv.Barrier{Keys: keys}, 0)
-	if lacks(protocol.Transactions, err) { // so there are no locks
-		return c.currentRevision(ctx)
-	}
 	return result.Revision, err
 }
 
@@ -288,13 +284,8 @@ func (m *tableMerge) request(ctx context.Context, s *shardScan) {
 
 // read returns a page of about room bytes at most, or of one pair.
 func (m *tableMerge) read(ctx context.Context, p *pager, op kv.Range, room int, later bool) scanPage {
-	var reply kv.RangeReply
-	var err error
-	if op.Limit = m.fitting(op.Limit, room); op.Part {
-		reply, _, err = p.readRange(ctx, op, false, later && room >= kv.MaxPayload)
-	} else {
-		reply, err = p.readOrCount(ctx, op)
-	}
+	op.Limit = m.fitting(op.Limit, room)
+	reply, _, err := p.readRange(ctx, op, false, op.Part && later && room >= kv.MaxPayload)
 	if err != nil {
 		return scanPage{err: err}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -111,7 +110,7 @@ func (m *model) execute(key auth.PublicKey, keyspace []byte, k *conn.Call) conn.
 		return conn.Outcome{Result: result, Version: version, Read: true}
 	}
 	switch full := m.capacity > 0 && m.bytes("") >= m.capacity; {
-	case full && rows.bytes()+rows.tombstone == 0 && (m.protocol < protocol.V3 || !store.Drops(k.Op)):
+	case full && rows.bytes()+rows.tombstone == 0 && !store.Drops(k.Op):
 		return conn.Outcome{Err: unknown(control.DisksFull)}
 	case full && store.Grows(k.Op):
 		return conn.Outcome{Err: &Error{Outcome: OutcomeNotDone, Err: ErrNoSpace}}

@@ -173,29 +173,12 @@ func TestIndexHidesAnOrderedTableFromEarlierReleases(t *testing.T) {
 	m.expectIndex(c, "t-2")
 }
 
-func TestTableIsOrderedFromProtocol8On(t *testing.T) {
-	for version, want := range map[int]bool{protocol.V2: false, protocol.V7: false, protocol.V8: true} {
-		m := newModel(t, version)
-		m.createOrdered(2)
-		if got := m.reopen().ControlPlane().IsOrdered(); got != want {
-			t.Errorf("in version %d, IsOrdered is %t", version, got)
-		}
-	}
-}
-
-func TestOrderedCreationRollsBackInAGroupThatLacksTheVersion(t *testing.T) {
-	m := newModel(t, protocol.V8)
-	m.arrive = func(keyspace string) {
-		if m.protocol = protocol.V8; len(keyspace) > len(homeOfT) {
-			m.protocol = protocol.V7
-		}
-	}
-	_, err := m.client(firstKey, unlimited).ControlPlane().CreateOrdered(t.Context(), "t", 2)
-	if err == nil || Unknown(err) || !strings.Contains(err.Error(), "upgrade has not yet reached") {
-		t.Fatalf("the creation ends with %v", err)
-	}
-	m.arrive, m.protocol = nil, protocol.V8
+func TestReopenedTableIsOrdered(t *testing.T) {
+	m := newModel(t, protocol.Newest)
 	m.createOrdered(2)
+	if !m.reopen().ControlPlane().IsOrdered() {
+		t.Error("the table is not ordered")
+	}
 }
 
 func TestOrderedReadRefusesARevision(t *testing.T) {

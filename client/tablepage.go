@@ -95,16 +95,6 @@ func (c *Client) shardPage(ctx context.Context, op kv.Range, given tableCursor, 
 	if op.Revision, err = given.revisionOf(ctx, c); err != nil {
 		return page, 0, err
 	}
-	page, err = (&pager{c: c}).readOrCount(ctx, op)
+	page, _, err = (&pager{c: c}).readRange(ctx, op, false, false)
 	return page, op.Revision, err
-}
-
-// readOrCount reads a range that is not a Part, with its count if the cluster's protocol version cannot omit that.
-func (p *pager) readOrCount(ctx context.Context, op kv.Range) (kv.RangeReply, error) {
-	reply, _, err := p.readRange(ctx, op, false, false)
-	if mustCount(op, err) {
-		op.NoCount = false
-		reply, _, err = p.readRange(ctx, op, false, false)
-	}
-	return reply, err
 }

@@ -60,8 +60,8 @@ func TestShardsSendAboutTheirShareOfAPage(t *testing.T) {
 }
 
 func TestTablePagesAreFullWhereverTheKeysLie(t *testing.T) {
-	for variant := range 16 {
-		m := newModel(t, []int{protocol.Newest, protocol.V3}[variant/8])
+	for variant := range 8 {
+		m := newModel(t, protocol.Newest)
 		table, keys := m.fillRoutes(8, 100, 30, 1)
 		op := kv.Range{Interval: allKeys, Descending: variant&1 != 0, NoCount: variant&2 != 0}
 		if op.Descending {

@@ -131,24 +131,6 @@ func TestRaceOfAGrowingCreationWithItsRollback(t *testing.T) {
 	}
 }
 
-// Anybody can log in as the deleter, so a protected shard must be empty by then.
-func TestRaceOfDeletionWithAStranger(t *testing.T) {
-	ctx := t.Context()
-	for writes, done := 1, false; !done && !t.Failed(); writes++ {
-		m := newModel(t, protocol.V3-1)
-		table := m.filledTable(append(slices.Clip(administrators), kv.Access{Do: kv.AccessEnable})...)
-		done = m.client(firstKey, writes).As(kv.Root).DeleteTable(ctx, "t") == nil
-		shard := table.Keyspaces()[table.ShardOf([]byte("a/"))]
-		if stranger, err := deletionOf(m.client(otherKey+1, unlimited).Keyspace(shard)).loginAsDeleter(ctx); err == nil {
-			for _, revision := range []int64{0, 10} {
-				if found, _, _ := stranger.Range(ctx, kv.Range{Interval: kv.Prefix([]byte("a/")), Revision: revision}); found.Count > 0 {
-					t.Errorf("after %d writes, a stranger reads %d keys at revision %d", writes, found.Count, revision)
-				}
-			}
-		}
-	}
-}
-
 func TestDropFinishesWhatAnInterruptedOneHasBegun(t *testing.T) {
 	ctx := t.Context()
 	for writes, done := 1, false; !done && !t.Failed(); writes++ {

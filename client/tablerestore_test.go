@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"errors"
 	"testing"
 
@@ -69,7 +68,7 @@ func TestFirstCallAfterARestoreCoversTheTableOnce(t *testing.T) {
 	}
 }
 
-func TestTableForgetsItsUpgradeAfterARestoreToProtocol2(t *testing.T) {
+func TestTableForgetsAnUpgradeThatARestoreHasUndone(t *testing.T) {
 	for splits := range 2 {
 		table, keys, _ := undoneUpgrade(t, splits, "")
 		key := []byte(keys[0])
@@ -85,22 +84,21 @@ func TestTableForgetsItsUpgradeAfterARestoreToProtocol2(t *testing.T) {
 // undoneUpgrade returns a table whose client has seen an upgrade and splits that a restore has
 // undone, and a cursor from before the restore.
 func undoneUpgrade(t *testing.T, splits int, password string) (table *Table, keys []string, cursor string) {
-	m, o := newModel(t, protocol.V3-1), byFirstPart
-	o.RootPassword = password
+	m, o := newModel(t, protocol.Newest), byFirstPart
+	o.RootPassword, o.Fixed = password, true
 	table = m.create(o)
 	keys, backup := m.fill(table, 8, 1), m.backup()
-	m.protocol = protocol.V3
 	table, err := m.client(firstKey, unlimited).As(kv.Root).UpgradeTable(t.Context(), "t")
 	m.must(err)
 	m.splitAll(splits)
 	m.fill(table, len(keys), 1)
 	cursor, err = table.List(t.Context(), kv.Range{Interval: allKeys}, "", func(kv.RangeReply, int64) error { return nil })
 	m.must(err)
-	m.keyspaces, m.protocol = backup, protocol.V3-1
+	m.keyspaces = backup
 	return table, keys, cursor
 }
 
-func TestFirstCallAfterARestoreToProtocol2(t *testing.T) {
+func TestFirstCallAfterARestoreOfAFixedTable(t *testing.T) {
 	ctx, put := t.Context(), kv.Put{Key: []byte("new/k")}
 	for name, call := range map[string]func(*Table) error{
 		"bulk put": func(x *Table) error { return x.PutAll(ctx, []kv.Put{put})[0] },
@@ -139,35 +137,20 @@ func TestFirstCallAfterARestoreToProtocol2(t *testing.T) {
 }
 
 func TestMalformedOperationIsNotTakenForARestore(t *testing.T) {
-	lost := unknown("cut off")
-	for name, c := range map[string]struct {
-		protocol int
-		lookup   error // of the protocol version
-		want     error
-	}{
-		"no header":      {protocol.V3 - 1, nil, kv.CodeMalformed},
-		"protocol 3":     {protocol.V3, nil, kv.CodeMalformed},
-		"newest":         {protocol.Newest, nil, kv.CodeMalformed},
-		"refused lookup": {protocol.V3, refusedBy(kv.CodeDenied), kv.CodeMalformed},
-		"lost lookup":    {protocol.V3, lost, lost},
-	} {
-		m, public := newModel(t, c.protocol), auth.NewSigner(testKey(firstKey)).Public()
-		m.create(byFirstPart)
-		table, err := standIn(t, firstKey, func(keyspace []byte, k *conn.Call) conn.Outcome {
-			if !k.Read {
-				return m.execute(public, keyspace, &conn.Call{Op: []byte{0xff}})
-			} else if c.lookup != nil && bytes.Equal(k.Op, kv.GetLimits{}.Encode()) {
-				return conn.Outcome{Err: c.lookup}
-			}
-			return m.execute(public, keyspace, k)
-		}).Table(t.Context(), "t")
-		m.must(err)
-		known := table.tree.Load()
-		if _, _, err := table.Put(t.Context(), kv.Put{Key: []byte("k")}); !errors.Is(err, c.want) || Unknown(err) {
-			t.Errorf("%s: got %v, want the definite failure %v", name, err, c.want)
+	m, public := newModel(t, protocol.Newest), auth.NewSigner(testKey(firstKey)).Public()
+	m.create(byFirstPart)
+	table, err := standIn(t, firstKey, func(keyspace []byte, k *conn.Call) conn.Outcome {
+		if !k.Read {
+			k = &conn.Call{Op: []byte{0xff}}
 		}
-		if table.tree.Load() != known {
-			t.Errorf("%s: the client has forgotten the shards", name)
-		}
+		return m.execute(public, keyspace, k)
+	}).Table(t.Context(), "t")
+	m.must(err)
+	known := table.tree.Load()
+	if _, _, err := table.Put(t.Context(), kv.Put{Key: []byte("k")}); !errors.Is(err, kv.CodeMalformed) || Unknown(err) {
+		t.Errorf("got %v, want a definite refusal", err)
+	}
+	if table.tree.Load() != known {
+		t.Error("the client has forgotten the shards")
 	}
 }

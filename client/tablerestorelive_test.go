@@ -4,18 +4,16 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
 
-func TestVerifiedReadAfterARestoreToProtocol2(t *testing.T) {
+func TestVerifiedReadAfterARestoreOfAFixedTable(t *testing.T) {
 	t.Parallel()
 	g, ctx, key := testcluster.Genesis(1), t.Context(), []byte("k")
-	g.Protocol = protocol.V3 - 1
 	c := testcluster.Connect(t, testcluster.Start(t, g, node.Options{}).Options)
-	table, err := c.CreateTable(ctx, "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 1}})
+	table, err := c.CreateTable(ctx, "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 1}, Fixed: true})
 	if err != nil {
 		t.Fatal(err)
 	}

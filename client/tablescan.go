@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -43,16 +42,14 @@ func (t *Table) scan(ctx context.Context, op kv.Range, at shardRevisions, yield 
 	if err := t.checkScan(op); err != nil {
 		return err
 	}
-	return orCounting(op, yield, func(op kv.Range, yield pageSink) error {
-		if streams(op) {
-			return t.merge(ctx, op, at, func(page kv.RangeReply) error { return yield(page, 0) })
-		}
-		whole, err := t.sorted(ctx, op, at)
-		if err != nil {
-			return err
-		}
-		return yield(whole, 0)
-	})
+	if streams(op) {
+		return t.merge(ctx, op, at, func(page kv.RangeReply) error { return yield(page, 0) })
+	}
+	whole, err := t.sorted(ctx, op, at)
+	if err != nil {
+		return err
+	}
+	return yield(whole, 0)
 }
 
 func (t *Table) sorted(ctx context.Context, op kv.Range, at shardRevisions) (kv.RangeReply, error) {
@@ -60,9 +57,7 @@ func (t *Table) sorted(ctx context.Context, op kv.Range, at shardRevisions) (kv.
 	if wantsLastKeys(op) {
 		last := all
 		last.Descending, last.Limit = true, op.Limit+1
-		if whole, err := t.arranged(ctx, op, at, last); !lacks(protocol.CheapPages, err) {
-			return whole, err
-		}
+		return t.arranged(ctx, op, at, last)
 	}
 	return t.arranged(ctx, op, at, all)
 }

@@ -30,9 +30,11 @@ var administrators = []kv.Access{
 }
 
 // filledTable creates table t with two shards of which one stays empty, and returns it for root.
-func (m *model) filledTable(rules ...kv.Access) *Table {
+func (m *model) filledTable(rules ...kv.Access) *Table { return m.filledTableOf(false, rules...) }
+
+func (m *model) filledTableOf(fixed bool, rules ...kv.Access) *Table {
 	ctx := m.t.Context()
-	table, err := m.client(firstKey, unlimited).As(kv.Root).CreateTable(ctx, "t", TableOptions{TableLayout: TableLayout{Shards: 2, RouteSeparator: "/"}})
+	table, err := m.client(firstKey, unlimited).As(kv.Root).CreateTable(ctx, "t", TableOptions{TableLayout: TableLayout{Shards: 2, RouteSeparator: "/"}, Fixed: fixed})
 	m.must(err)
 	for i := range 50 { // without values, their tombstones need almost as much space
 		_, _, err := table.Put(ctx, kv.Put{Key: fmt.Append(nil, "a/", i)})
@@ -57,7 +59,7 @@ func shardsOf(t *Table) (shards []*Client) {
 func (m *model) expectDeleted(table *Table) {
 	m.t.Helper()
 	ctx, c := m.t.Context(), m.client(otherKey, unlimited)
-	if left := m.stored(homeOfT); m.protocol >= protocol.V3 && len(left) > 0 || m.bytes(homeOfT) > 1000 {
+	if left := m.stored(homeOfT); len(left) > 0 {
 		m.t.Errorf("%d bytes remain in %v", m.bytes(homeOfT), left)
 	}
 	m.quota, m.capacity = 0, 0
@@ -104,17 +106,14 @@ func TestDropIsInterruptedAtEveryStep(t *testing.T) {
 
 func interruptDeletion(t *testing.T, remove func(context.Context, *Client) error) {
 	protected := append(slices.Clip(administrators), kv.Access{Do: kv.AccessEnable})
-	for _, version := range []int{protocol.V3 - 1, protocol.Newest} {
+	for _, fixed := range []bool{true, false} {
 		for name, press := range pressures {
 			for _, rules := range [][]kv.Access{nil, protected} {
-				if version < protocol.V3 && rules == nil && name == "with no room left" {
-					continue // TestDeletionBeforeProtocol3NeedsRoomForTheLocks
-				}
-				t.Run(fmt.Sprintf("protocol %d %s, %d rules", version, name, len(rules)), func(t *testing.T) {
+				t.Run(fmt.Sprintf("fixed %t %s, %d rules", fixed, name, len(rules)), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						for writes, done := 1, false; !done && !t.Failed(); writes++ {
-							m := newModel(t, version)
-							table := m.filledTable(rules...)
+							m := newModel(t, protocol.Newest)
+							table := m.filledTableOf(fixed, rules...)
 							press(m)
 							if done = remove(t.Context(), m.client(firstKey, writes).As(kv.Root)) == nil; !done {
 								if err := remove(t.Context(), m.client(otherKey, unlimited).As("admin")); err != nil && !errors.Is(err, ErrNoTable) {
@@ -130,26 +129,30 @@ func interruptDeletion(t *testing.T, remove func(context.Context, *Client) error
 	}
 }
 
-func TestDeletionBeforeProtocol3NeedsRoomForTheLocks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := newModel(t, protocol.V3-1)
-		table, c := m.filledTable(), m.client(otherKey, unlimited)
-		m.capacity = 1
-		if err := c.DeleteTable(t.Context(), "t"); !Unknown(err) || !strings.Contains(err.Error(), "tagma upgrade") || m.bytes(homeOfT) > 1000 {
-			t.Fatalf("%d bytes remain: %v", m.bytes(homeOfT), err)
+// Before protocol version 3, a deletion gave the shard's root the deleter's key, and at its end a key that nobody has.
+func TestDeletionOfATableWithALockedShard(t *testing.T) {
+	for _, salt := range [][16]byte{lockedSalt, deletedSalt} {
+		m := newModel(t, protocol.Newest)
+		table := m.filledTableOf(true)
+		shard := table.route([]byte("a/")).current()
+		secret := kv.Secret{Key: auth.NewSigner(deletionOf(shard).deleterKey()).Public(), Salt: salt}
+		m.must(rulesOf(shard).enable(t.Context(), secret))
+		m.must(m.client(otherKey, unlimited).DeleteTable(t.Context(), "t"))
+		if _, _, err := table.Put(t.Context(), kv.Put{Key: []byte("a/")}); !errors.Is(err, ErrNoTable) {
+			t.Errorf("a put into the deleted table: %v", err)
 		}
-		m.protocol = protocol.V3
-		m.must(c.DeleteTable(t.Context(), "t"))
-		m.expectDeleted(table)
-	})
+		if salt == lockedSalt {
+			m.expectDeleted(table)
+		}
+	}
 }
 
 // The first release with tables locked a shard for the deleting key alone.
 func TestDeletionThatAnEarlierReleaseHasBegun(t *testing.T) {
-	for _, version := range []int{protocol.V3 - 1, protocol.Newest} {
+	for _, fixed := range []bool{true, false} {
 		for _, key := range []int{firstKey, otherKey} {
-			m := newModel(t, version)
-			table := m.filledTable()
+			m := newModel(t, protocol.Newest)
+			table := m.filledTableOf(fixed)
 			shard := table.route([]byte("a/"))
 			m.must(rulesOf(shard).ensure(t.Context(), rootUser(formerDeleter, secretOf(firstKey))...))
 			m.must(rulesOf(shard).enable(t.Context(), secretOf(1)))
@@ -179,9 +182,10 @@ func TestOnlyRootDeletesATable(t *testing.T) {
 func TestTableCreationIsInterruptedAtEveryStep(t *testing.T) {
 	t.Parallel()
 	ctx, o := t.Context(), TableOptions{TableLayout: TableLayout{Shards: 1}, RootPassword: "secret"}
-	for _, version := range []int{protocol.V3 - 1, protocol.Newest} {
+	for _, fixed := range []bool{true, false} {
 		for writes, done := 1, false; !done && !t.Failed(); writes++ {
-			m := newModel(t, version)
+			m := newModel(t, protocol.Newest)
+			o.Fixed = fixed
 			_, err := m.client(firstKey, writes).CreateTable(ctx, "t", o)
 			done = err == nil
 			c := m.client(otherKey, unlimited)
@@ -195,7 +199,7 @@ func TestTableCreationIsInterruptedAtEveryStep(t *testing.T) {
 					t.Errorf("after %d writes, %s is not protected: %v", writes, keyspace, err)
 				}
 			}
-			if stored := m.stored(homeOfT); version >= protocol.V3 && len(stored) != 2 {
+			if stored := m.stored(homeOfT); len(stored) != 2 {
 				t.Errorf("after %d writes, the table has the keyspaces %v", writes, stored)
 			}
 		}
@@ -222,19 +226,15 @@ func TestGrowingCreationIsInterruptedAtEveryStep(t *testing.T) {
 	}
 }
 
-func TestTableGrowsUnlessFixedOrTooOld(t *testing.T) {
-	for _, x := range []struct {
-		protocol int
-		fixed    bool
-		shards   int // the model has one group
-	}{{protocol.V3, false, 1}, {protocol.V3, true, DefaultShards}, {protocol.V3 - 1, false, DefaultShards}} {
-		c := newModel(t, x.protocol).client(firstKey, unlimited)
-		table, err := c.CreateTable(t.Context(), "t", TableOptions{Fixed: x.fixed})
-		if err != nil || table.Layout().Shards != x.shards || table.Grows() != (x.shards == 1) {
-			t.Fatalf("%+v: %+v, %v", x, table, err)
+func TestTableGrowsUnlessFixed(t *testing.T) {
+	for fixed, shards := range map[bool]int{false: 1, true: DefaultShards} { // the model has one group
+		c := newModel(t, protocol.Newest).client(firstKey, unlimited)
+		table, err := c.CreateTable(t.Context(), "t", TableOptions{Fixed: fixed})
+		if err != nil || table.Layout().Shards != shards || table.Grows() == fixed {
+			t.Fatalf("fixed %t: %+v, %v", fixed, table, err)
 		}
-		if _, err := c.UpgradeTable(t.Context(), "t"); x.protocol < protocol.V3 != errors.Is(err, errors.ErrUnsupported) {
-			t.Errorf("%+v: the upgrade ends with %v", x, err)
+		if _, err := c.UpgradeTable(t.Context(), "t"); err != nil {
+			t.Errorf("fixed %t: the upgrade ends with %v", fixed, err)
 		}
 	}
 }

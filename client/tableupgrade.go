@@ -4,26 +4,17 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
 // UpgradeTable lets a fixed table grow. It copies nothing, and the table stays in use. If it
 // is interrupted, repeat it. With authentication enabled, it needs the root role.
-//
-// Programs that were built before protocol version 3 cannot open the table afterwards, and
-// those that have it open fail in each shard that splits. Before that version is enabled,
-// the error wraps errors.ErrUnsupported.
 func (c *Client) UpgradeTable(ctx context.Context, name string) (*Table, error) {
 	t, err := c.Table(ctx, name)
 	if err != nil || t.layout.grows() {
 		return t, err
-	}
-	if ok, err := t.home.shardsCanGrow(ctx); err != nil || !ok {
-		return nil, cmp.Or(err, errCannotGrow)
 	}
 	found, ok, err := t.home.Get(ctx, descriptorKey.Key)
 	if now, _ := decodeDescriptor(found.Value); err != nil || !ok || now.ID != t.layout.ID {
@@ -57,14 +48,6 @@ func (c *Client) UpgradeTable(ctx context.Context, name string) (*Table, error) 
 	}
 }
 
-var errCannotGrow = Refuse("run `tagma upgrade`, and wait until it has finished", "%w: tables that grow need a newer protocol version in every group", errors.ErrUnsupported)
-
-// shardsCanGrow reports whether the cluster's store knows shard headers.
-func (c *Client) shardsCanGrow(ctx context.Context) (bool, error) {
-	limits, err := c.groupLimits(ctx)
-	return protocol.Has(limits.Protocol, protocol.Splits), err
-}
-
 // initRoots gives each root its header, unless it has it.
 func (t *Table) initRoots(ctx context.Context) error {
 	return cmp.Or(shardWalk{table: t, mode: asKeyspace, leaf: func(c *Client) error {
@@ -74,12 +57,6 @@ func (t *Table) initRoots(ctx context.Context) error {
 		}
 		h := shard.Header{Table: n.tree.table, Place: n.Place}
 		_, err := c.Execute(ctx, kv.InitShard{Header: h.Encode()})
-		if lacks(protocol.Splits, err) { // its group has not yet heard that the version is active
-			return errCannotGrow
-		}
-		if h.Ordered && errors.Is(err, kv.CodeWrongShard) { // likewise
-			return tableError(err, "try again", "the cluster's upgrade has not yet reached the group of shard %s", n)
-		}
 		return err
 	}}.all()...)
 }

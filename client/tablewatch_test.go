@@ -118,10 +118,10 @@ func TestRouteWatchPassesPointers(t *testing.T) {
 func TestTableUpgradeIsInterruptedAtEveryStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for writes, done := 1, false; !done && !t.Failed(); writes++ {
-			m, ctx := newModel(t, protocol.V3-1), t.Context()
-			old := m.create(byFirstPart)
+			m, ctx, o := newModel(t, protocol.Newest), t.Context(), byFirstPart
+			o.Fixed = true
+			old := m.create(o)
 			keys, want := m.fill(old, 8, 1), map[string][]string{}
-			m.protocol = protocol.V3
 			items := m.watched(m.reopen(), allKeys, TableWatchOptions{}, func() {
 				_, err := m.client(firstKey, writes).UpgradeTable(ctx, "t")
 				done = err == nil

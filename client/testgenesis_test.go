@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 func testKey(i int) ed25519.PrivateKey {
@@ -19,7 +20,7 @@ func publicHex(i int) string {
 }
 
 func testGenesis(n int) *Genesis {
-	g := &Genesis{Format: 1, Name: "täst & <co>", Created: "2026-11-24T10:00:00Z", Protocol: 1,
+	g := &Genesis{Format: 1, Name: "täst & <co>", Created: "2026-11-24T10:00:00Z", Protocol: protocol.Newest,
 		Clients: []string{publicHex(100)}, Params: DefaultGenesisParams()}
 	for i := range n {
 		g.Nodes = append(g.Nodes, GenesisNode{ID: i, Key: publicHex(i), Address: fmt.Sprintf("127.0.0.1:%d", 7400+i), Zone: "z"})

@@ -3,13 +3,11 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -46,7 +44,7 @@ func (e *TimeError) Error() string {
 // that second, and none from it or later, by the group's clock. Read at that revision, or watch from the next.
 //
 // A time that does not resolve gives a [TimeError], and so does one before the keyspace's first write or,
-// for a route, before its table's creation. Before protocol version 8, the error is errors.ErrUnsupported.
+// for a route, before its table's creation.
 func (c *Client) RevisionAt(ctx context.Context, at time.Time) (revision int64, err error) {
 	r := timeResolver{table: c.part.table, each: func(_ func(), do func(*Client) error) (err error) {
 		_, err = follow(c, func(c *Client) (struct{}, error) { return struct{}{}, do(c) })
@@ -95,8 +93,6 @@ func (r *timeResolver) resolve(ctx context.Context, at time.Time) (shardRevision
 	second := max(at.Unix(), 1)
 	found, err := r.ask(ctx, second, true)
 	switch {
-	case lacks(protocol.Timestamps, err):
-		return nil, Refuse("run `tagma upgrade`; times from then on will work", "%w: reading at a time needs protocol version 8", errors.ErrUnsupported)
 	case err != nil:
 		return nil, err
 	case found.next == second && !found.early:

@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
@@ -71,17 +70,6 @@ func TestRevisionAt(t *testing.T) {
 		s.put(c, "k", "new")
 		_, err = c.RevisionAt(ctx, moments[2])
 		refusedTime(t, err, client.TimeTooOld)
-	})
-}
-
-func TestRevisionAtNeedsTheUpgrade(t *testing.T) {
-	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
-		genesis := testcluster.Genesis(1)
-		genesis.Protocol = protocol.V7
-		c := testcluster.Connect(t, startSites(t, network, genesis, 0).Options)
-		if _, err := c.RevisionAt(t.Context(), time.Now()); !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), "tagma upgrade") {
-			t.Error(err)
-		}
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 
 // ShareLogin lets other clients that learn token log in as this client's user
 // (see [Client.As]) during the next five minutes. The token must be unguessable;
-// it does not leave this process. Protocol 1 refuses with kv.CodeMalformed.
+// it does not leave this process.
 func (c *Client) ShareLogin(ctx context.Context, token string) error {
 	_, err := c.Execute(ctx, kv.ShareLogin{Key: auth.NewSigner(tokenKey(token)).Public()})
 	return err

@@ -40,7 +40,7 @@ func (c *Client) compactPast(ctx context.Context, revision int64) (int64, error)
 			return revision + 1, afterSkip(except(c.Compact(ctx, revision+1), kv.CodeCompacted))
 		}
 	}
-	if err = except(err, kv.CodeCompacted, kv.CodeMalformed); err != nil { // the latter before protocol version 3
+	if err = except(err, kv.CodeCompacted); err != nil {
 		return 0, err
 	}
 	return revision, except(c.Compact(ctx, revision), kv.CodeCompacted)

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
-	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -47,15 +45,13 @@ func (p *Part) holder(key []byte) *Client {
 // A single part within one keyspace or route is an ordinary transaction, as by [Client.ExecuteAll].
 // Any other transaction:
 //
-//   - needs protocol version 3, and otherwise fails with [ErrCrossRoute];
 //   - names only single keys, without new leases, revisions or nested transactions, and otherwise
-//     fails with ErrCrossRoute and kv.CodeNotFlat. Before protocol version 4, a key that has a lease
-//     can make it fail with kv.CodeLeasedKey;
-//   - spans at most 256 keyspaces or shards, or 32 before protocol version 7, and has the limits of a
+//     fails with ErrCrossRoute and kv.CodeNotFlat;
+//   - spans at most 256 keyspaces or shards, and has the limits of a
 //     kv.Txn in each part and in each keyspace. It reads at most 2 MiB from each keyspace;
 //   - must reach the replicas of all its keyspaces within 7 s, whatever the timeout;
 //   - takes no locks if it only reads, unless its keys keep changing. With a read-only client key it
-//     then keeps trying without locks; such a key needs protocol version 4;
+//     then keeps trying without locks;
 //   - may report revision 0 for a pair that it has itself written.
 //
 // It waits its turn behind other transactions, and is retried after a snapshot or a split. When the
@@ -146,9 +142,6 @@ func (x transaction) repeat(ctx context.Context, retry *backoff) ([]kv.TxnReply,
 	waits := !x.yields && !x.inTurn
 	for restarted := false; ; waits = !x.yields {
 		p, err := newPlan(x)
-		if err == nil {
-			err = p.checkWidth(ctx)
-		}
 		if err != nil {
 			return nil, err
 		}
@@ -211,11 +204,6 @@ func firstKeyOf(op kv.Txn) []byte {
 // the same transactions before and after a split.
 func (x transaction) check(ctx context.Context) error {
 	c := x.parts[0].holder(firstKeyOf(x.parts[0].op))
-	if limits, err := c.txns.limitsOf(ctx, c); err != nil {
-		return err
-	} else if !protocol.Has(limits.Protocol, protocol.Transactions) {
-		return needsUpgrade(x.spans)
-	}
 	for _, p := range x.parts {
 		holder := p.holder(firstKeyOf(p.op))
 		if err := holder.checkWrite(ctx, p.op); err != nil {
@@ -231,10 +219,6 @@ func (x transaction) check(ctx context.Context) error {
 	return nil
 }
 
-func needsUpgrade(spans error) error {
-	return crossesRoutes(spans, errors.ErrUnsupported, "a transaction across routes or keyspaces needs protocol version 3", "run `tagma upgrade`, or stay within one route")
-}
-
 // crossesRoutes refuses a transaction that would be accepted within one route.
 func crossesRoutes(spans, reason error, cause, next string) error {
 	if spans != nil {
@@ -246,27 +230,18 @@ func crossesRoutes(spans, reason error, cause, next string) error {
 
 // txnState is what the transactions of one connection have learned about the cluster.
 type txnState struct {
-	limits         atomic.Pointer[kv.Limits] // nil while protocol version 3 is not known to be active
-	upgradeChecked atomic.Pointer[time.Time] // see offersExclusiveTurns
-	skewMillis     atomic.Int64              // by which the cluster's clock is ahead of this one
-	slow           slowKeyspaces
-	callers        callerQueue
-	hot            hotKeys
-	window         attemptWindow
-	wide           wideWindow
+	limits     atomic.Pointer[kv.Limits] // nil until they are read
+	skewMillis atomic.Int64              // by which the cluster's clock is ahead of this one
+	slow       slowKeyspaces
+	callers    callerQueue
+	hot        hotKeys
+	window     attemptWindow
+	wide       wideWindow
 }
 
 // doubts reports whether a share's part will probably be refused, come late or get no answer.
 func (s *txnState) doubts(part *share) bool {
 	return s.slow.has(part.keyspace()) || part.c.conn.MayRefuseWrites()
-}
-
-// hasQueues reports whether the cluster is known to take tickets.
-func (s *txnState) hasQueues() bool { return s.has(protocol.FairLocks) }
-
-func (s *txnState) has(f protocol.Feature) bool {
-	limits := s.limits.Load()
-	return limits != nil && protocol.Has(limits.Protocol, f)
 }
 
 // limitsOf returns the cluster's limits. It asks c's keyspace unless they are known.
@@ -279,7 +254,7 @@ func (s *txnState) limitsOf(ctx context.Context, c *Client) (kv.Limits, error) {
 
 func (s *txnState) readLimits(ctx context.Context, c *Client) (kv.Limits, error) {
 	limits, err := c.groupLimits(ctx)
-	if err == nil && protocol.Has(limits.Protocol, protocol.Transactions) {
+	if err == nil {
 		s.limits.Store(&limits)
 	}
 	return limits, err

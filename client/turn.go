@@ -42,7 +42,7 @@ func (t *Turn) Commit(ctx context.Context, parts ...Part) (held bool, _ error) {
 		writes[i].op.Compares = nil
 	}
 	t.lost = sharesOf(writes...)
-	t.turns.lose(ctx, t.lost)
+	t.turns.lose(t.lost)
 	return false, nil
 }
 

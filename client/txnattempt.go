@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/catalog"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -25,7 +24,7 @@ const (
 	releaseTime = time.Second
 )
 
-// errAborted is within the Error of an attempt that may be repeated: a part had no answer in time, or its ticket was refused.
+// errAborted is within the Error of an attempt that may be repeated: a part had no answer in time.
 var errAborted = errors.New("the transaction was aborted")
 
 // errStale is within the Error of a part that was refused because its compares failed.
@@ -47,7 +46,6 @@ type attemptPart struct {
 	*share
 	raw      []byte
 	doubtful bool // see txnState.doubts
-	ticket   uint64
 	follows  bool // it is not the first, and so does not stand for the caller; see conn.Call.FanOut
 
 	sent     bool
@@ -66,7 +64,7 @@ func newAttempt(ctx context.Context, x *plan) (*attempt, error) {
 	m := twophase.Manifest{Client: c.conn.Router.Signer.Public(), Nonce: [2]uint64{rand.Uint64(), rand.Uint64()},
 		Deadline: time.Now().Add(prepareTime).UnixMilli() + c.txns.skewMillis.Load()}
 	for i, s := range shares {
-		a.parts[i] = attemptPart{share: s, doubtful: c.txns.doubts(s), ticket: x.turns.ticket(), follows: i > 0}
+		a.parts[i] = attemptPart{share: s, doubtful: c.txns.doubts(s), follows: i > 0}
 		m.Parts = append(m.Parts, twophase.Member{Keyspace: s.keyspace(), Digest: sha256.Sum256(s.op.Encode())})
 	}
 	first := a.chooseCoordinator(x.turns)
@@ -74,7 +72,7 @@ func newAttempt(ctx context.Context, x *plan) (*attempt, error) {
 	a.manifest = m.Encode()
 	for i := range a.parts {
 		p := &a.parts[i]
-		p.raw = p.c.envelope(kv.Prepare{Manifest: a.manifest, Part: p.op, Ticket: p.ticket, MustHold: x.yields}).Encode()
+		p.raw = p.c.envelope(kv.Prepare{Manifest: a.manifest, Part: p.op, Ticket: x.turns.number, MustHold: x.yields}).Encode()
 		if err := c.txns.check(ctx, p.c, p.raw); err != nil {
 			return nil, err
 		}
@@ -224,10 +222,6 @@ func (p *attemptPart) refusal(ctx context.Context, late bool) error {
 	err := p.explain(ctx, p.err)
 	cause, next := advice.Split(err)
 	switch {
-	case lacks(protocol.FairLocks, err) && p.ticket != 0: // the next attempt has none
-		err, cause, next = errAborted, "its group runs an older protocol version than the client expected", "try again"
-	case lacks(protocol.Transactions, err): // its group has yet to activate the version
-		return needsUpgrade(nil)
 	case Unknown(err):
 		return tableError(errors.Join(errAborted, errors.Unwrap(err)), "try again, with a longer timeout if the cluster is busy; see `tagma status`",
 			"the transaction was aborted and did nothing, because %s did not answer its part: %s", p.describe(), cause)

@@ -278,23 +278,6 @@ func TestTransactionFollowsSplits(t *testing.T) {
 	})
 }
 
-func TestTransactionsAndSnapshotsNeedProtocol3(t *testing.T) {
-	for _, version := range []int{1, 2} {
-		m := newModel(t, version)
-		table := m.create(TableOptions{TableLayout: TableLayout{Shards: 1}})
-		if _, _, err := table.Txn(t.Context(), putsOf("a", "b")); !errors.Is(err, ErrCrossRoute) || Unknown(err) || !strings.Contains(err.Error(), "tagma upgrade") {
-			t.Errorf("a transaction at version %d: %v", version, err)
-		}
-		if _, err := table.Snapshot(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
-			t.Errorf("a snapshot at version %d: %v", version, err)
-		}
-		m.expectScan(table, kv.Range{Interval: allKeys}, nil, 0, func() {})
-		m.protocol = protocol.V3
-		_, _, err := table.Txn(t.Context(), putsOf("a", "b"))
-		m.must(err)
-	}
-}
-
 func TestVerifiedReadAsksForTheRevisionOfATransaction(t *testing.T) {
 	scripted(t, func(s *script) {
 		s.answer = accept

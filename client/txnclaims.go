@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -19,40 +18,19 @@ import (
 //
 // Calls on a fast link thus keep racing, which is cheaper than queueing, and a distant one claims after its first loss.
 
-const (
-	// claimAfter is the age from which a call claims a turn after any loss.
-	claimAfter = 50 * time.Millisecond
-	// upgradeCheckPeriod is how often a connection whose calls lose asks whether the cluster has exclusive turns by now.
-	upgradeCheckPeriod = 10 * time.Second
-)
+// claimAfter is the age from which a call claims a turn after any loss.
+const claimAfter = 50 * time.Millisecond
 
 // lose follows an attempt to write whose compares have failed. If that had several shares, learn has chosen where to queue.
-func (t *turns) lose(ctx context.Context, shares []*share) {
+func (t *turns) lose(shares []*share) {
 	t.losses++
-	often := t.losses > promptAttempts
-	if len(shares) == 0 || !often && time.Since(t.began) < claimAfter {
+	if len(shares) == 0 || t.losses <= promptAttempts && time.Since(t.began) < claimAfter {
 		return
 	}
-	t.claims = t.state.offersExclusiveTurns(ctx, shares[0].c)
-	if len(shares) == 1 && (often || t.claims) {
-		t.contend(ctx, shares[0])
+	t.claims = true
+	if len(shares) == 1 {
+		t.contend(shares[0])
 	}
-}
-
-// offersExclusiveTurns reports whether the cluster is known to have them. If not, it asks c's keyspace now and then.
-func (s *txnState) offersExclusiveTurns(ctx context.Context, c *Client) bool {
-	last := s.upgradeChecked.Load()
-	due := last == nil || time.Since(*last) >= upgradeCheckPeriod
-	if due && !s.has(protocol.ExclusiveTurns) && s.upgradeChecked.CompareAndSwap(last, new(time.Now())) {
-		_, _ = s.readLimits(ctx, c) // without an answer, the call keeps racing
-	}
-	return s.has(protocol.ExclusiveTurns)
-}
-
-// stopClaiming follows the refusal of a kv.InTurn by a group that has yet to enable protocol 8, or that a restore has set back.
-func (t *turns) stopClaiming(ctx context.Context, c *Client) {
-	t.claims = false
-	_, _ = t.state.readLimits(ctx, c) // otherwise the next claim is refused too
 }
 
 // hasClaimed reports whether the call has claimed a turn in the keyspace of a client. t may be nil.
@@ -67,10 +45,6 @@ func (t *turns) execute(ctx context.Context, c *Client, op kv.Txn) (kv.Result, e
 	}
 	keyspace := string(c.current().conn.Name)
 	result, err := c.Execute(ctx, kv.InTurn{Ticket: t.number, Op: op})
-	if lacks(protocol.ExclusiveTurns, err) {
-		t.stopClaiming(ctx, c)
-		return c.Execute(ctx, op)
-	}
 	if reply, _ := result.Reply.(kv.TxnReply); reply.Succeeded {
 		delete(t.places, keyspace) // the keyspace has removed it
 	}

@@ -10,15 +10,13 @@ import (
 	"github.com/tagma-db/tagma/machine"
 )
 
-func TestSlowUpdateClaimsATurnOnceTheClusterHasThem(t *testing.T) {
+func TestSlowUpdateClaimsATurn(t *testing.T) {
 	scripted(t, func(s *script) {
 		inTurn := 0 // operations that were sent so
 		s.c = standIn(s.t, firstKey, func(keyspace []byte, k *conn.Call) conn.Outcome {
 			op, _ := kv.LimitsAt(protocol.Newest, machine.Limits{}).DecodeOp(k.Op)
 			if _, ok := op.(kv.InTurn); ok {
-				if inTurn++; s.protocol < protocol.V8 {
-					return conn.Outcome{Result: kv.Result{Code: kv.CodeMalformed}.Encode()}
-				}
+				inTurn++
 			}
 			return s.call(keyspace, k)
 		})
@@ -39,15 +37,7 @@ func TestSlowUpdateClaimsATurnOnceTheClusterHasThem(t *testing.T) {
 				t.Errorf("%s, an update makes %d attempts and sends %d operations in turn, want 2 and %d", when, attempts, inTurn, want)
 			}
 		}
-		s.protocol = protocol.V7
-		loseOnce(claimAfter, 0, "before the upgrade")
-		s.protocol = protocol.V8
-		loseOnce(claimAfter, 0, "just after the upgrade")
-		<-time.After(upgradeCheckPeriod)
-		loseOnce(claimAfter, 2, "later")
+		loseOnce(claimAfter, 2, "on a slow link")
 		loseOnce(0, 0, "on a fast link")
-		s.protocol = protocol.V7
-		loseOnce(claimAfter, 1, "after a restore")
-		loseOnce(claimAfter, 0, "after a refusal")
 	})
 }

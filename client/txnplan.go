@@ -7,7 +7,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/outcome"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
@@ -113,27 +112,6 @@ const narrowerAdvice = "split the transaction, or give keys that change together
 
 func (p *plan) wide() bool { return len(p.shares) > twophase.NarrowParts }
 
-// checkWidth refuses a wide transaction unless the cluster has the protocol version for it.
-func (p *plan) checkWidth(ctx context.Context) error {
-	if !p.wide() {
-		return nil
-	}
-	c := p.shares[0].c
-	limits, err := c.txns.limitsOf(ctx, c)
-	if err == nil && !protocol.Has(limits.Protocol, protocol.WideTransactions) {
-		limits, err = c.txns.readLimits(ctx, c) // it may have been upgraded since
-	}
-	if err == nil && !protocol.Has(limits.Protocol, protocol.WideTransactions) {
-		return tooWideForProtocol()
-	}
-	return err
-}
-
-func tooWideForProtocol() error {
-	return tableError(kv.CodeTooManyOps, "run `tagma upgrade`, "+narrowerAdvice,
-		"the transaction spans more than %d keyspaces or shards, which is the limit before protocol version %d", twophase.NarrowParts, protocol.WideTransactions.Since())
-}
-
 // try makes one attempt, which should be over by end. It returns replies if the transaction has committed.
 func (p *plan) try(ctx context.Context, end time.Time) (_ []kv.TxnReply, result error) {
 	switch len(p.shares) {
@@ -156,10 +134,7 @@ func (p *plan) try(ctx context.Context, end time.Time) (_ []kv.TxnReply, result 
 	}
 	var replies []kv.TxnReply
 	succeeded, err := a.run(outcome.Unrecorded(ctx), end) // the parts of an aborted attempt leave nothing
-	p.turns.learn(ctx, a)
-	if p.wide() && errors.Is(err, errors.ErrUnsupported) { // one of its groups has yet to activate the version
-		return nil, tooWideForProtocol()
-	}
+	p.turns.learn(a)
 	if err == nil {
 		if a.noteWrites(succeeded) {
 			outcome.Note(ctx, outcome.Made)

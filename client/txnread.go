@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/readtxn"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -21,19 +20,18 @@ func (x transaction) onlyReads() bool {
 	return !slices.ContainsFunc(x.parts, func(p Part) bool { return !kv.ReadOnly(p.op) })
 }
 
-// read runs a transaction that only reads. It takes locks only if its keys keep changing, or before
-// protocol version 4. A read-only client key may take none, and keeps trying without them.
+// read runs a transaction that only reads. It takes locks only if its keys keep changing.
+// A read-only client key may take none, and keeps trying without them.
 func (x transaction) read(ctx context.Context, retry *backoff) ([]kv.TxnReply, error) {
 	optimistic := x
 	optimistic.unlocked = true
 	for {
 		replies, err := optimistic.repeat(ctx, retry)
-		changing := errors.Is(err, errKeysChange)
-		if !changing && !lacks(protocol.LightReads, err) {
+		if !errors.Is(err, errKeysChange) {
 			return replies, err
 		}
 		retry.began = time.Now() // the time so far says nothing about how long others hold their locks
-		if replies, err = x.repeat(ctx, retry); !changing || !errors.Is(err, ErrDenied) {
+		if replies, err = x.repeat(ctx, retry); !errors.Is(err, ErrDenied) {
 			return replies, err
 		}
 		if !retry.wait(ctx, 0) {
@@ -77,7 +75,7 @@ func (p *plan) readRound(ctx context.Context, reader *readtxn.Reader) ([]kv.Resu
 		reading.Go(func() {
 			op := reader.Op(i)
 			results[i], errs[i] = s.c.readLightly(ctx, op, &conn.Call{Read: true, Exact: op.Since == 0, Short: op.Since != 0, FanOut: i > 0})
-			if errs[i] != nil && !lacks(protocol.LightReads, errs[i]) {
+			if errs[i] != nil {
 				errs[i] = (&attemptPart{share: s, err: errs[i]}).refusal(ctx, false)
 			}
 		})

@@ -17,20 +17,18 @@ import (
 func TestReadingTransactionLocksOnlyAsALastResort(t *testing.T) {
 	read := kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key([]byte("k"))}}}
 	for name, x := range map[string]struct {
-		protocol, failures int
-		denied, locks      bool
-		want               error
+		failures      int
+		denied, locks bool
+		want          error
 	}{
-		"unchanged":          {protocol: protocol.Newest},
-		"two failures":       {protocol: protocol.Newest, failures: readtxn.Attempts - 1},
-		"three failures":     {protocol: protocol.Newest, failures: readtxn.Attempts, locks: true},
-		"read-only key":      {protocol: protocol.Newest, failures: 10, denied: true, locks: true},
-		"never unchanged":    {protocol: protocol.Newest, failures: unlimited / 2, denied: true, locks: true, want: ErrConflict},
-		"version 3":          {protocol: protocol.V3, locks: true},
-		"read-only key in 3": {protocol: protocol.V3, denied: true, locks: true, want: ErrDenied},
+		"unchanged":       {},
+		"two failures":    {failures: readtxn.Attempts - 1},
+		"three failures":  {failures: readtxn.Attempts, locks: true},
+		"read-only key":   {failures: 10, denied: true, locks: true},
+		"never unchanged": {failures: unlimited / 2, denied: true, locks: true, want: ErrConflict},
 	} {
 		scripted(t, func(s *script) {
-			s.protocol, s.answer = x.protocol, accept
+			s.answer = accept
 			if x.denied {
 				s.answer = func(string, kv.Op) (kv.Reply, error) { return nil, conn.Denied("read-only") }
 			}

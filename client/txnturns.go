@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/base/outcome"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -64,7 +63,7 @@ type turns struct {
 	ended chan struct{}
 	bars  []callerKey // the keyspace and request of each keepBar
 
-	number    uint64                // the ticket; 0 once a group has refused tickets
+	number    uint64                // the ticket, as in kv.Prepare.Ticket
 	caller    *caller               // nil unless it is in the callerQueue
 	joined    bool                  // awaitCallers has been called
 	contended map[string]bool       // the keyspaces in which it queues
@@ -87,17 +86,9 @@ func newTurns(c *Client, retry *backoff) *turns {
 		met: map[string]rivals{}, contended: map[string]bool{}, places: map[string]queuePlace{}}
 }
 
-// ticket returns kv.Prepare.Ticket.
-func (t *turns) ticket() uint64 {
-	if !t.state.hasQueues() {
-		return 0
-	}
-	return t.number
-}
-
 // replaceBackoff reports whether the wait for a turn is delay enough before the next attempt.
 func (t *turns) replaceBackoff() bool {
-	return t.ticket() != 0 && len(t.contended) > 0 && t.retry.attempts < promptAttempts
+	return len(t.contended) > 0 && t.retry.attempts < promptAttempts
 }
 
 // awaitCallers waits, once for each call, for the connection's earlier calls that conflict with
@@ -190,7 +181,7 @@ func (t *turns) lastStart() time.Time {
 // awaitKeyspaces waits for the call's turn in each contended keyspace, and reports false if its time
 // runs out. All clients go by the order of the names, so none waits for another in a circle.
 func (t *turns) awaitKeyspaces(ctx context.Context, shares []*share) bool {
-	if len(t.contended) == 0 || t.ticket() == 0 {
+	if len(t.contended) == 0 {
 		return true
 	}
 	t.barReaders(ctx, shares)
@@ -256,12 +247,7 @@ func (t *turns) ask(ctx context.Context, s *share) (kv.QueueReply, error) {
 	if !t.claims {
 		return s.c.queue(ctx, t.request(s))
 	}
-	reply, err := s.c.queue(ctx, kv.InTurn{Ticket: t.number, Op: t.request(s)})
-	if lacks(protocol.ExclusiveTurns, err) {
-		t.stopClaiming(ctx, s.c)
-		return t.ask(ctx, s)
-	}
-	return reply, err
+	return s.c.queue(ctx, kv.InTurn{Ticket: t.number, Op: t.request(s)})
 }
 
 // queue sends a kv.Queue, which may be inside a kv.InTurn.
@@ -287,15 +273,12 @@ func (t *turns) leaveAfter(ctx context.Context, name string) {
 }
 
 // contend has the call queue in a share's keyspace from now on.
-func (t *turns) contend(ctx context.Context, s *share) {
-	if len(t.contended) == 0 && !t.state.hasQueues() {
-		_, _ = t.state.readLimits(ctx, s.c) // the cluster may have been upgraded; if not, the call backs off
-	}
+func (t *turns) contend(s *share) {
 	t.contended[s.keyspace()], t.met[s.keyspace()] = true, remoteRivals
 }
 
 // learn updates the call's places and contended keyspaces from the results of an attempt.
-func (t *turns) learn(ctx context.Context, a *attempt) {
+func (t *turns) learn(a *attempt) {
 	t.silence = nil
 	for _, p := range a.parts {
 		switch {
@@ -307,11 +290,7 @@ func (t *turns) learn(ctx context.Context, a *attempt) {
 		case errors.Is(p.err, errUnanswered):
 			t.silence = p.err
 		case errors.Is(p.err, kv.CodeConflict):
-			t.contend(ctx, p.share)
-		case lacks(protocol.FairLocks, p.err): // its group has yet to upgrade, or a restore has undone that
-			t.leaveAfter(ctx, "")
-			t.number = 0
-			t.state.limits.Store(nil)
+			t.contend(p.share)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -34,80 +35,6 @@ func TestTurnsAreTakenInTheOrderOfNamesBeforeAnyPart(t *testing.T) {
 			t.Errorf("%v after %q", err, s.sent)
 		}
 	})
-}
-
-func TestTurnsAreLeftOutForAGroupBeforeProtocol4(t *testing.T) {
-	scripted(t, func(s *script) {
-		s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
-			if p, _ := op.(kv.Prepare); p.Ticket != 0 && keyspace == "b" {
-				return nil, kv.CodeMalformed
-			}
-			return accept(keyspace, op)
-		}
-		if _, err := s.transact(s.t.Context(), putsOf("k")); err != nil || s.count("kv.Cancel") != 1 {
-			t.Errorf("%v after %q", err, s.sent)
-		}
-	})
-}
-
-func TestTurnsEndWithARestoreToProtocol3(t *testing.T) {
-	scripted(t, func(s *script) {
-		s.answer = accept
-		_, err := s.transact(s.t.Context(), putsOf("k"))
-		s.must(err)
-		s.model = newModel(s.t, 3)
-		tickets := 0
-		s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
-			if p, _ := op.(kv.Prepare); p.Ticket != 0 {
-				tickets++
-				return nil, kv.CodeMalformed
-			}
-			return accept(keyspace, op)
-		}
-		once, cancel := context.WithTimeout(s.t.Context(), tick) // too short for a second attempt
-		defer cancel()
-		if _, err := s.transact(once, putsOf("k")); !errors.Is(err, errAborted) || errors.Is(err, kv.CodeMalformed) || Unknown(err) {
-			t.Errorf("the first call after the restore: %v", err)
-		}
-		if _, err := s.transact(s.t.Context(), putsOf("k")); err != nil || tickets != 2 {
-			t.Errorf("%v after %d parts with tickets, want only the two of the first call", err, tickets)
-		}
-	})
-}
-
-func TestTurnsRefusedByAGroupAreExplained(t *testing.T) {
-	scripted(t, func(s *script) {
-		s.answer = func(string, kv.Op) (kv.Reply, error) { return nil, kv.CodeMalformed }
-		once, cancel := context.WithTimeout(s.t.Context(), tick) // too short for a second attempt
-		defer cancel()
-		_, err := s.transact(once, putsOf("k"))
-		if text := fmt.Sprint(err); !strings.Contains(text, "older protocol version") || !strings.Contains(text, "try again") {
-			t.Errorf("the error lacks the cause or the next step: %v", err)
-		}
-	})
-}
-
-func TestTurnsResumeOnlyWithTheCallAfterARefusal(t *testing.T) {
-	for _, refusals := range [][]error{{kv.CodeMalformed}, {kv.CodeMalformed, kv.CodeConflict}} {
-		scripted(t, func(s *script) {
-			var tickets []bool
-			s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
-				if p, ok := op.(kv.Prepare); ok && keyspace == "b" {
-					if tickets = append(tickets, p.Ticket != 0); len(tickets) <= len(refusals) {
-						return nil, refusals[len(tickets)-1]
-					}
-				}
-				return accept(keyspace, op)
-			}
-			for range 2 {
-				_, err := s.transact(s.t.Context(), putsOf("k"))
-				s.must(err)
-			}
-			if want := slices.Concat([]bool{true}, make([]bool, len(refusals)), []bool{true}); !slices.Equal(tickets, want) {
-				t.Errorf("after %v the attempts had tickets %v, want %v", refusals, tickets, want)
-			}
-		})
-	}
 }
 
 func TestTurnsOfOneConnectionNeedNoThirdAttempt(t *testing.T) {
@@ -246,5 +173,18 @@ func TestUpdateThatKeepsLosingGetsMoreChances(t *testing.T) {
 			tx.Put([]byte("k"), nil)
 			return err
 		}))
+	})
+}
+
+func TestTurnRefusesThePartOfAnotherConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t, protocol.Newest)
+		turn, other := m.client(firstKey, unlimited).NewTurn(), m.client(otherKey, unlimited)
+		if held, err := turn.Commit(t.Context(), other.Part(kv.Txn{})); held || err == nil || m.calls > 0 {
+			t.Errorf("after %d calls, the commit gives %v, %v", m.calls, held, err)
+		}
+		if held, err := turn.Commit(t.Context()); !held || err != nil {
+			t.Errorf("a commit without parts gives %v, %v", held, err)
+		}
 	})
 }

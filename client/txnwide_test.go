@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -22,30 +20,6 @@ func (s *script) transactIn(width int) error {
 	}
 	_, err := s.c.Transact(s.t.Context(), parts...)
 	return err
-}
-
-func TestWideTransactionNeedsProtocol7InAllGroups(t *testing.T) {
-	scripted(t, func(s *script) {
-		expectRefusal := func(when string) {
-			err := s.transactIn(twophase.NarrowParts + 1)
-			if !errors.Is(err, kv.CodeTooManyOps) || Unknown(err) || !strings.Contains(err.Error(), "more than 32 keyspaces") || !strings.Contains(err.Error(), "tagma upgrade") {
-				t.Errorf("%s: %v", when, err)
-			}
-		}
-		s.protocol, s.answer = protocol.V6, accept
-		if expectRefusal("under version 6"); s.sent != nil {
-			t.Errorf("%q were sent", s.sent)
-		}
-		s.protocol = protocol.V7
-		s.must(s.transactIn(twophase.NarrowParts + 1))
-		s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
-			if keyspace == "5" {
-				return nil, kv.CodeMalformed
-			}
-			return accept(keyspace, op)
-		}
-		expectRefusal("while one group lags")
-	})
 }
 
 func TestWideTransactionQueuesInFewKeyspaces(t *testing.T) {

@@ -98,7 +98,7 @@ func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error
 		if tx.refused {
 			refused++
 		} else {
-			turns.lose(ctx, shares)
+			turns.lose(shares)
 		}
 		wait := retry.wait
 		if shares != nil && turns.replaceBackoff() {

@@ -17,7 +17,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -104,11 +103,6 @@ func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator au
 	if _, err := p.CheckUpgrade(versions.byNode(p.NodeIDs()), version); err != nil {
 		return err
 	}
-	if !protocol.Has(versions.Active(), protocol.Directory) {
-		if err := p.enableDirectory(ctx, versions.upgrade(protocol.Directory.Since()), operator); err != nil || !protocol.Has(version, protocol.ProposedUpgrades) {
-			return err
-		}
-	}
 	order := directory.NewProposal(c.Config().Cluster, versions.lastCommand(), &directory.Upgrade{Upgrade: versions.upgrade(version)},
 		time.Now().UnixMilli()+directory.DirectLifetimeMillis)
 	order.Sign(operator)
@@ -160,21 +154,6 @@ func errMembersChanged() error {
 	return Refuse("run it again", "the members changed during the upgrade")
 }
 
-// enableDirectory takes a group from protocol 1 to 2.
-func (p ControlPlane) enableDirectory(ctx context.Context, upgrade protocol.Upgrade, operator auth.Signer) error {
-	c := p.Client
-	order := epochMembers(c.Config()).Order(upgrade, operator)
-	consents, err := p.collectConsents(ctx, upgrade, order)
-	if err != nil {
-		return err
-	}
-	result, err := c.Do(ctx, protocol.Enable(order, consents))
-	if err == nil && placement.ParseResult(result) != nil {
-		return errMembersChanged()
-	}
-	return err
-}
-
 func epochMembers(cfg *message.Config) protocol.Group {
 	return protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Members: cfg.Members}
 }
@@ -185,6 +164,9 @@ func (p ControlPlane) collectConsents(ctx context.Context, upgrade protocol.Upgr
 	c := p.Client
 	ctx, cancel := sshagent.WithTimeout(ctx, c.conn.Router.Timeout)
 	defer cancel()
+	if err := c.conn.CheckVersion(ctx); err != nil {
+		return nil, err
+	}
 	var refused error
 	for pause := tick; ; pause *= 2 {
 		group, answers := epochMembers(c.Config()), versionsOf(c.conn.Query(ctx, order, c.conn.Router.Timeout))
@@ -235,8 +217,7 @@ func (v Versions) errNoConsent(missing, ids []int, upgrade protocol.Upgrade) err
 		v.nodeIDs(ids)[missing[0]], upgrade.Subject(), cmp.Or(v[missing[0]].refusal, "it sent no valid signature"))
 }
 
-// nodeIDs returns ids, the nodes by seat, if all are known. Otherwise seats stand in for
-// them, which is exact under protocol 1.
+// nodeIDs returns ids, the nodes by seat, if all are known. Otherwise seats stand in for them.
 func (v Versions) nodeIDs(ids []int) []int {
 	if len(ids) == len(v) && !slices.Contains(ids, -1) {
 		return ids

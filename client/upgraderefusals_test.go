@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -59,9 +58,6 @@ func (s *upgradeScript) consent(seat int, status *protocol.Status) {
 		s.shrink()
 	}
 	u := protocol.Upgrade{Version: protocol.Newest}
-	if status.Active == protocol.Oldest {
-		u.Version = protocol.V2
-	}
 	if status.Refusal = s.refusals[seat]; status.Refusal == "" {
 		status.Consent = epochMembers(s.epoch.Config).Consent(u, auth.NewSigner(testKey(seat)))
 	}
@@ -104,12 +100,6 @@ func TestUpgradeStopsAtTheFirstObstacle(t *testing.T) {
 		"no result":      {func(s *upgradeScript) { s.result = []byte{0xff} }, "members changed", "enable"},
 		"a late refusal": {func(s *upgradeScript) { s.result = refused("is changing a member") }, "is changing a member", "enable"},
 		"a slow node":    {func(s *upgradeScript) { s.stuck = true }, "not in force yet", "enable"},
-		"a later epoch under protocol 1": {func(s *upgradeScript) {
-			for seat := range s.statuses {
-				s.statuses[seat].Active = protocol.Oldest
-			}
-			s.result = placement.Result(wire.ErrMalformed)
-		}, "members changed", "enable"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -88,7 +88,7 @@ func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions
 	c.awaitOwnTransactions(ctx, op.Interval, o.AllowLag)
 	r := c.newVerifiedRead(kv.Machine{}, o)
 	r.paged = true
-	op.NoCount = false // earlier releases must be able to check the receipt
+	op.NoCount = false // a receipt's check repeats these reads; see pageReader.pages
 	err := pageReader(r.page).pages(ctx, op, 0, yield)
 	switch {
 	case err != nil || !o.Receipt:

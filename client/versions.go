@@ -22,7 +22,7 @@ type MemberVersion struct {
 	Active    int    // version of the state that it has executed
 	Build     string // module version of its binary; may be empty
 	// Fingerprints identify the results that the build computes at each version,
-	// from 1. Builds that support only version 1 report none.
+	// from 1.
 	Fingerprints []wire.Digest
 
 	// ActiveMachine is like Active for the version of the machine's logic, and its program supports
@@ -98,8 +98,8 @@ func versionsOf(answers []conn.Answer) Versions {
 }
 
 func memberVersion(a *message.ReadAnswer) MemberVersion {
-	if len(a.Items) == 0 || a.Items[0].Kind != message.ReadRows { // its build predates the query
-		return MemberVersion{Supported: protocol.Oldest, Active: protocol.Oldest, ActiveMachine: 1, OldestMachine: 1, NewestMachine: 1}
+	if len(a.Items) == 0 || a.Items[0].Kind != message.ReadRows {
+		return MemberVersion{}
 	}
 	s, err := protocol.DecodeStatus(a.Items[0].Result)
 	if err != nil || a.Items[0].Digest != message.ResultDigest(a.Items[0].Result) {

@@ -26,7 +26,9 @@ func (x TableControl) Walk(ctx context.Context, op kv.Range, from shardwalk.Posi
 		if place.Within(from.Place()) && op.Contains(from.Key) {
 			rest.Key = from.Key
 		}
-		return c.scanUncounted(ctx, rest)
+		rest.NoCount = true
+		page, _, err := replyOf[kv.RangeReply](c.scanShard(ctx, rest, 0))
+		return page, err
 	})
 	if err != nil {
 		return nil, nil, t.explain(ctx, err)
@@ -35,15 +37,4 @@ func (x TableControl) Walk(ctx context.Context, op kv.Range, from shardwalk.Posi
 		return page.KVs, shardwalk.At(table.ID, place, page.Next), nil
 	}
 	return page.KVs, shardwalk.After(table, place), nil
-}
-
-// scanUncounted reads a page of a shard. It has the keys counted only if the cluster's protocol version cannot omit that.
-func (c *Client) scanUncounted(ctx context.Context, op kv.Range) (kv.RangeReply, error) {
-	op.NoCount = true
-	page, _, err := replyOf[kv.RangeReply](c.scanShard(ctx, op, 0))
-	if mustCount(op, err) {
-		op.NoCount = false
-		page, _, err = replyOf[kv.RangeReply](c.scanShard(ctx, op, 0))
-	}
-	return page, err
 }

@@ -30,20 +30,18 @@ func (m *model) walk(from shardwalk.Position, open func(read int) *Table) (keys 
 }
 
 func TestWalkReadsEachKeyOnceWithOneCallForEachPage(t *testing.T) {
-	for _, version := range []int{protocol.V3, NewestProtocol()} {
-		m := newModel(t, version)
-		table := m.create(byFirstPart)
-		want := m.fill(table, 200, 1)
-		m.splitAll(3)
-		if got := m.walk(shardwalk.Position{}, func(int) *Table { return table }); !slices.Equal(got, want) {
-			t.Errorf("protocol %d: the walk finds %d of %d keys", version, len(got), len(want))
-		}
-		reads := 0
-		m.calls = 0
-		m.walk(shardwalk.Position{}, func(int) *Table { reads++; return table })
-		if version == NewestProtocol() && m.calls != reads {
-			t.Errorf("%d reads take %d calls", reads, m.calls)
-		}
+	m := newModel(t, protocol.Newest)
+	table := m.create(byFirstPart)
+	want := m.fill(table, 200, 1)
+	m.splitAll(3)
+	if got := m.walk(shardwalk.Position{}, func(int) *Table { return table }); !slices.Equal(got, want) {
+		t.Errorf("the walk finds %d of %d keys", len(got), len(want))
+	}
+	reads := 0
+	m.calls = 0
+	m.walk(shardwalk.Position{}, func(int) *Table { reads++; return table })
+	if m.calls != reads {
+		t.Errorf("%d reads take %d calls", reads, m.calls)
 	}
 }
 

@@ -46,12 +46,8 @@ func KeepRevisions(ctx context.Context, c *client.Client, revisions int64, repor
 	}
 }
 
-// reclaim waits for space to be freed, as the user of a call. At protocol version 1 only
-// later writes free it, and the call succeeds at once.
+// reclaim waits for space to be freed, as the user of a call.
 func (g *Gateway) reclaim(ctx context.Context, how func(*client.Client, context.Context) error) error {
 	c, told := g.caller(ctx)
-	if err := how(c, ctx); !errors.Is(err, errors.ErrUnsupported) {
-		return told(err)
-	}
-	return nil
+	return told(how(c, ctx))
 }

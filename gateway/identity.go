@@ -12,12 +12,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
 var errNotDelegate = status.Error(codes.PermissionDenied,
-	"tagma: this gateway may not name users by certificate; it needs protocol 2 and a client key with the delegate right, or log in with a password")
+	"tagma: this gateway may not name users by certificate; it needs a client key with the delegate right, or log in with a password")
 
 func tokenOf(ctx context.Context) (token string, ok bool) {
 	for _, field := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
@@ -108,7 +107,7 @@ func (u *users) of(ctx context.Context) (login, error) {
 	if len(token) < minToken || len(token) > maxToken || !u.failures.allow(hostOf(ctx)) {
 		return login{}, invalid
 	}
-	_, stated := splitToken(token) // gateways of earlier releases state none
+	_, stated := splitToken(token)
 	if stated != (tokenTerm{}) && u.terms.over(stated) {
 		return login{}, invalid
 	}
@@ -131,15 +130,11 @@ func (u *users) of(ctx context.Context) (login, error) {
 	return who, nil
 }
 
-// issue returns a token for a login. Under protocol 1 or with full disks it cannot
+// issue returns a token for a login. With full disks it cannot
 // be shared, and is valid only at gateways with this client key.
 func (u *users) issue(ctx context.Context, who login, term tokenTerm) (string, error) {
-	limits, err := u.client.Limits(ctx)
-	if err != nil {
-		return "", asStatus(ctx, err)
-	}
-	token := u.token(who, term, protocol.Has(limits.Protocol, protocol.SingleUseLogins))
-	err = who.as(u.client).ShareLogin(ctx, token)
+	token := u.token(who, term)
+	err := who.as(u.client).ShareLogin(ctx, token)
 	var refused kv.Code
 	if err == nil || errors.As(err, &refused) || errors.Is(err, client.ErrNoSpace) {
 		return token, nil

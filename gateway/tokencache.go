@@ -71,8 +71,8 @@ func (c *tokenCache) use(token string) (session, bool) {
 }
 
 // endAll makes the tokens invalid, as disabling authentication does in etcd. They stay in the cache,
-// because an unknown token that is young enough would be accepted again. From protocol
-// version 5 on, the replicas also end the tokens of all other gateways.
+// because an unknown token that is young enough would be accepted again. The
+// replicas also end the tokens of all other gateways.
 func (c *tokenCache) endAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -19,11 +19,11 @@ func TestThousandsOfTokensOfOneUserStayValid(t *testing.T) {
 			return &users{terms: &tokenTerms{}, sealed: sealed, tokens: newTokenCache(newBudget(1), newLimitLog(nil))}
 		}
 		here, elsewhere, who := gateway(), gateway(), login{user: "agent"}
-		unused := here.token(who, tokenTerm{}, true)
+		unused := here.token(who, tokenTerm{})
 		var tokens []string
 		for range 4 {
 			for range 1000 {
-				tokens = append(tokens, here.token(who, tokenTerm{}, true), elsewhere.token(who, tokenTerm{}, true))
+				tokens = append(tokens, here.token(who, tokenTerm{}), elsewhere.token(who, tokenTerm{}))
 			}
 			for i, token := range tokens {
 				if s, err := here.sessionOf(token); err != nil || s.login != who {

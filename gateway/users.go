@@ -19,9 +19,7 @@ const (
 	minToken  = 64              // bytes
 	maxToken  = 512             // bytes: a user's name has 128
 
-	// taggedToken is a bit in the sealed time of a token whose salt may be that of a kv.SingleUseLogin.
-	// Gateways of earlier releases could not verify a proof with such a salt. They take the token for
-	// one of another time, and log in with it as if it came from a gateway with another key.
+	// taggedToken is a bit that gateways of v0.8 set in the sealed time of a token. It has no meaning.
 	taggedToken = 1 << 40
 
 	feedPatience = time.Second // with feeds that are behind
@@ -50,7 +48,7 @@ type feedKey struct {
 }
 
 // login is a user, and the salt of the password that was given: the cluster refuses it once
-// there is another or, from protocol version 5 on, once authentication has been disabled.
+// there is another or once authentication has been disabled.
 type login struct {
 	user string
 	salt [16]byte
@@ -80,11 +78,8 @@ func newUsers(o Options, terms *tokenTerms, tokens *tokenCache) users {
 }
 
 // token makes one for who has logged in.
-func (u *users) token(who login, term tokenTerm, tagged bool) string {
+func (u *users) token(who login, term tokenTerm) string {
 	stamp := uint64(time.Now().Unix())
-	if tagged {
-		stamp |= taggedToken
-	}
 	text := append(binary.BigEndian.AppendUint64(nil, stamp), who.salt[:]...)
 	made := tokenText.EncodeToString(u.sealed.Seal(nil, nil, append(text, who.user...), []byte(term.suffix()))) + term.suffix()
 	u.tokens.add(made, session{login: who, term: term})

@@ -3,7 +3,6 @@ package gateway
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -75,19 +73,7 @@ func TestKeysAndBatchesOverHTTP(t *testing.T) {
 	t.Run("rights", func(t *testing.T) { serveAPI(t, c.Keyspace("guarded")).rights() })
 }
 
-func TestKeysAndBatchesOverHTTPNeedNoUpgrade(t *testing.T) {
-	testenv.FullTier(t)
-	t.Parallel()
-	for _, version := range []int{1, 6} {
-		t.Run(fmt.Sprint("protocol ", version), func(t *testing.T) {
-			genesis := testcluster.Genesis(1)
-			genesis.Protocol = version
-			checkAPI(t, genesis)
-		})
-	}
-}
-
-// checkAPI starts a cluster, and parallel subtests for its keyspace and for a table of more shards than a transaction can span before protocol version 7.
+// checkAPI starts a cluster, and parallel subtests for its keyspace and for a table of more shards than a narrow transaction spans.
 func checkAPI(t *testing.T, genesis *client.Genesis) *client.Client {
 	c := testcluster.Connect(t, testcluster.Start(t, genesis, node.Options{}).Options)
 	_, err := c.CreateTable(t.Context(), "wide", client.TableOptions{TableLayout: client.TableLayout{Shards: 40}})

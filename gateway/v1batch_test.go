@@ -18,7 +18,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -93,13 +92,7 @@ func (a api) batches() {
 			a.Fatalf("read %d gets %+v, want %+v", i, got, want)
 		}
 	}
-	limits, err := a.g.o.Client.Limits(a.Context())
-	must(a, err)
-	if wide := `{"then":[` + strings.Join(reads[:kv.MaxTxnOps], ",") + `]}`; protocol.Has(limits.Protocol, protocol.WideTransactions) {
-		a.expect("POST /v1/txn", wide, 200, `"value":"of 127"`)
-	} else if a.table != "" && protocol.Has(limits.Protocol, protocol.Transactions) {
-		a.expect("POST /v1/txn", wide, 400, "more than 32", "POST /v1/batch")
-	}
+	a.expect("POST /v1/txn", `{"then":[`+strings.Join(reads[:kv.MaxTxnOps], ",")+`]}`, 200, `"value":"of 127"`)
 	a.with("If-Match", entityTag(written[3].Revision)).expect("PUT /v1/keys/item3", "", 200)
 
 	long := strings.Repeat("k", kv.MaxKey+2)

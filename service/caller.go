@@ -101,19 +101,6 @@ func adviseOnSpace(err error) error {
 	return advice.Wrap(err, "call a method that deletes data, or "+next, "%s", cause)
 }
 
-// blameQuota corrects the cause of a refusal. To spare events at a shared quota, replicas of protocol
-// version 7 refuse a call before they order it, and for that they have only the reply of a full disk.
-func blameQuota(ctx context.Context, c *client.Client, err error) error {
-	if !errors.Is(err, client.ErrNoSpace) || errors.Is(err, client.ErrQuota) || client.Unknown(err) {
-		return err
-	}
-	u, failure := c.Usage(ctx)
-	if failure != nil || u.QuotaBytes == 0 || u.Bytes < u.QuotaBytes {
-		return err
-	}
-	return adviseOnSpace(advice.Wrap(client.ErrQuota, "", "no space: the keyspace has reached a quota"))
-}
-
 // attempt sends op under a new ID, and settles an unknown outcome.
 func (c *caller) attempt(ctx context.Context, send sender, op operation, retries *backoff) ([]byte, error) {
 	c.id.number++

@@ -47,7 +47,6 @@ func (m Method[Req, Res]) Call(ctx context.Context, c *client.Client, request Re
 		return result, err
 	}
 	answer, err := callOnce(ctx, c.Do, op)
-	err = blameQuota(ctx, c, err)
 	ran := err == nil && len(answer) > 0 && status(answer[0]) == statusOK
 	if result, err = m.answer(answer, err); err != nil && ran {
 		err = tookEffect(err)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/service"
@@ -59,7 +58,7 @@ var (
 )
 
 // startNewsroom has the methods report, which emits so many events of 100 bytes, and file, which stores so many KiB.
-func startNewsroom(t *testing.T, s *service.Service, version int, quota string) *newsroom {
+func startNewsroom(t *testing.T, s *service.Service, quota string) *newsroom {
 	reported.Allow(s, service.Anyone)
 	reportNews.Handle(s, func(tx *service.Tx, count int) (bool, error) {
 		for range count {
@@ -72,7 +71,6 @@ func startNewsroom(t *testing.T, s *service.Service, version int, quota string) 
 		return true, nil
 	})
 	g := testcluster.Genesis(1)
-	g.Protocol = version
 	g.Settings = map[string]string{"keyspace-quota": quota, "probe-interval": "100ms"}
 	cluster := testcluster.Start(t, g, node.Options{Machine: s})
 	return &newsroom{t, cluster, testcluster.Connect(t, cluster.Options).Keyspace("shop/news")}
@@ -106,39 +104,35 @@ func (n *newsroom) refusesCallsAndKeepsEvents() {
 }
 
 func TestEventsStayAtASharedQuota(t *testing.T) {
-	for _, version := range []int{protocol.V7, client.NewestProtocol()} {
-		t.Run(fmt.Sprint("protocol ", version), func(t *testing.T) {
-			t.Parallel()
-			n := startNewsroom(t, service.New("news"), version, "0")
-			n.cluster.Submit(testcluster.Admin(t, n.cluster.Options), &directory.Configure{Name: "quota:shop/*", Value: "512KiB"})
-			n.call(reportNews, 1000)
-			other := n.client.Keyspace("shop/files")
-			if _, err := fileNews.Call(t.Context(), other, 512); err != nil {
-				t.Fatal(err)
-			}
-			testcluster.Await(t, func() error {
-				if _, err := fileNews.Call(t.Context(), other, 0); !errors.Is(err, client.ErrQuota) {
-					return fmt.Errorf("a call beyond the quota gives %v", err)
-				}
-				return nil
-			})
-			n.refusesCallsAndKeepsEvents()
-		})
+	t.Parallel()
+	n := startNewsroom(t, service.New("news"), "0")
+	n.cluster.Submit(testcluster.Admin(t, n.cluster.Options), &directory.Configure{Name: "quota:shop/*", Value: "512KiB"})
+	n.call(reportNews, 1000)
+	other := n.client.Keyspace("shop/files")
+	if _, err := fileNews.Call(t.Context(), other, 512); err != nil {
+		t.Fatal(err)
 	}
+	testcluster.Await(t, func() error {
+		if _, err := fileNews.Call(t.Context(), other, 0); !errors.Is(err, client.ErrQuota) {
+			return fmt.Errorf("a call beyond the quota gives %v", err)
+		}
+		return nil
+	})
+	n.refusesCallsAndKeepsEvents()
 }
 
 func TestPromisedEventsStayAtAQuota(t *testing.T) {
 	t.Parallel()
 	s := service.New("news")
 	s.KeepEvents(24 * time.Hour)
-	n := startNewsroom(t, s, client.NewestProtocol(), "64KiB")
+	n := startNewsroom(t, s, "64KiB")
 	n.call(reportNews, 1000)
 	n.refusesCallsAndKeepsEvents()
 }
 
 func TestEventsStayUnlessTheyMakeRoom(t *testing.T) {
 	t.Parallel()
-	n := startNewsroom(t, service.New("news"), client.NewestProtocol(), "64KiB")
+	n := startNewsroom(t, service.New("news"), "64KiB")
 	n.call(reportNews, 100)
 	n.call(fileNews, 64)
 	n.refusesCallsAndKeepsEvents()
@@ -147,7 +141,7 @@ func TestEventsStayUnlessTheyMakeRoom(t *testing.T) {
 // An event takes about 130 bytes, so about 500 fit.
 func TestOnlyTheExcessOfEventsGivesWay(t *testing.T) {
 	t.Parallel()
-	n := startNewsroom(t, service.New("news"), client.NewestProtocol(), "64KiB")
+	n := startNewsroom(t, service.New("news"), "64KiB")
 	n.call(reportNews, 1200)
 	n.call(reportNews, 1)
 	if _, lost := errors.AsType[*client.EventsLostError](n.follow(650)); !lost {

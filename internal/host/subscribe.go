@@ -118,9 +118,6 @@ func (s *subscriptions) executed(out *exec.Outcome) {
 		s.policy = state.Policy.Number
 	}
 	s.hub.EndSlot(out.Published || s.policy != before) // a group does not publish every change of the client keys
-	if s.exec.Over() {
-		s.hub.EndLegacy()
-	}
 }
 
 // endEpoch precedes a later epoch. Subscriptions go on if that is the very next one, and this replica stays a member.

@@ -85,7 +85,7 @@ func (c *Client) askByKind(reads []*reading, brief bool, out *ClientEffects) {
 		if d.indexing.on && d.indexing.since != 0 {
 			c.aim(d)
 		}
-		d.indexing.point.RowDigests = d.indexing.point.Long && c.allOfferRowDigests()
+		d.indexing.point.RowDigests = d.indexing.point.Long
 	}
 	for len(reads) > 0 {
 		var others []*reading

@@ -76,7 +76,6 @@ func (c *Client) IndexLastQuery() {
 func (c *Client) noteClaim(from int, question uint64, a *message.ReadAnswer) {
 	if s := &c.senders[from]; len(a.Items) > 0 && question >= s.claim.question {
 		s.claim = claim{question, a.Seq}
-		s.noteOffer(a)
 	}
 }
 

@@ -271,9 +271,6 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 			break
 		}
 		d.answers[from] = x
-		if d.indexing.on && !indexed && x.Kind != message.ReadRetry {
-			c.senders[from].rowDigests = notOffered
-		}
 		c.noteResult(from, x.Result)
 		c.paceAnswer(from, d, size)
 		if c.decideRead(d, out); d.answerCount() >= c.cfg.Size().Quorum() || d.agreed != (wire.Digest{}) {

@@ -11,8 +11,7 @@ type sender struct {
 	inflow flow.Inflow
 	silent bool // it owed a result, and has not replied since
 
-	rowDigests offer
-	stopwatch  stopwatch
+	stopwatch stopwatch
 }
 
 // tardyTicks is for how long a replica that did not send a result in time sends none.

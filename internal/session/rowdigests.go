@@ -6,35 +6,7 @@ import (
 )
 
 // The witnesses of a long read may vouch for its values by the digests of their rows (package rowdigest).
-// Answers match only if they have the same form, so the question names it. Replicas offer the form in
-// each indexed answer, and a list begins with a short question to all of them.
-
-// offer is what a replica's last indexed answer has said about row digests.
-type offer uint8
-
-const (
-	unknownOffer offer = iota
-	notOffered
-	offered
-)
-
-func (s *sender) noteOffer(a *message.ReadAnswer) {
-	if a.OffersRowDigests() {
-		s.rowDigests = offered
-	} else if _, indexed := a.SlotRead(); indexed {
-		s.rowDigests = notOffered
-	}
-}
-
-// allOfferRowDigests reports whether q replicas have made the offer, and the others have not answered.
-// A liar can thus have the client use plain digests, which only costs time.
-func (c *Client) allOfferRowDigests() bool {
-	var count [offered + 1]int
-	for i := range c.senders {
-		count[c.senders[i].rowDigests]++
-	}
-	return count[offered] >= c.cfg.Size().Quorum() && count[notOffered] == 0
-}
+// Answers match only if they have the same form, so the question names it.
 
 // hashResults computes the digests of the results in an indexed answer. It reports false if the answer contradicts itself.
 func hashResults(a *message.ReadAnswer) (ok bool) {

@@ -18,40 +18,29 @@ func longPage(letter string) (result, page []byte) {
 	return w.B, (&rowdigest.Page{Offsets: []uint32{0}, Heads: []rowdigest.Head{{3}}}).Encode()
 }
 
-// pageServer reads longPage in a worker. One that knows no row digests must not be asked for them.
-func pageServer(t *testing.T, knows bool, outlined *int) answerer {
+// pageServer reads longPage in a worker.
+func pageServer(outlined *int) answerer {
 	return func(nonce uint64, point message.ReadPoint) *message.ReadAnswer {
 		result, page := longPage("v")
 		a := onlyInWorker(stuckAt(40))(nonce, point)
 		if point.Long {
 			a.Items[0].Result, a.Items[0].Digest = result, wire.Digest{}
 		}
-		if knows {
-			a.OfferRowDigests()
-		}
+		a.OfferRowDigests()
 		if point.RowDigests {
 			a.AddPage(page)
 			*outlined++
-		}
-		if point.RowDigests && !knows {
-			t.Error("a replica of an earlier release was asked for row digests")
 		}
 		return a
 	}
 }
 
-func TestRowDigestsNeedTheOfferOfAllThatAnswer(t *testing.T) {
+func TestALongReadAsksForRowDigests(t *testing.T) {
 	want, _ := longPage("v")
-	for members, wantOutlined := range map[string]bool{"nnnn": true, "nn-n": true, "onnn": false, "nnno": false, "oooo": false} {
-		replicas, outlined := make([]answerer, 4), 0
-		for id, build := range members {
-			if build != '-' {
-				replicas[id] = pageServer(t, build == 'n', &outlined)
-			}
-		}
-		if got, _ := readIndexed(t, replicas); got != string(want) || (outlined > 0) != wantOutlined {
-			t.Errorf("%s: a result of %d bytes, after %d answers with row digests", members, len(got), outlined)
-		}
+	outlined := 0
+	server := pageServer(&outlined)
+	if got, _ := readIndexed(t, []answerer{server, server, nil, server}); got != string(want) || outlined == 0 {
+		t.Errorf("a result of %d bytes, after %d answers with row digests", len(got), outlined)
 	}
 }
 
@@ -65,7 +54,7 @@ func askedForRowDigests(t *testing.T) (c *Client, nonce uint64) {
 	c.Flush(&out)
 	nonce = c.reads[0].nonce
 	for id := range 4 {
-		c.ReceiveRead(id, pageServer(t, true, nil)(nonce, message.ReadPoint{}), &out)
+		c.ReceiveRead(id, pageServer(nil)(nonce, message.ReadPoint{}), &out)
 	}
 	if c.Flush(&out); !c.reads[0].indexing.point.RowDigests {
 		t.Fatal("the client asks for plain digests")
@@ -125,14 +114,5 @@ func TestALateResultCountsOnlyByItsOwnDigest(t *testing.T) {
 	}
 	if answer(source, earlier, truth, page); len(out.Done) != 1 || !bytes.Equal(out.Done[0].Result, truth) {
 		t.Errorf("the true result ends %d reads", len(out.Done))
-	}
-}
-
-func TestAReplicaThatWasRolledBackEndsRowDigests(t *testing.T) {
-	c, nonce := askedForRowDigests(t)
-	var out ClientEffects
-	c.ReceiveRead(c.reads[0].source, releasedAt(40)(nonce, message.ReadPoint{}), &out)
-	if c.allOfferRowDigests() || len(out.Accused) > 0 {
-		t.Errorf("the client goes on with row digests, or has %+v", out.Accused)
 	}
 }

@@ -16,7 +16,7 @@ import (
 // while the client should talk to the members itself.
 func (r *Router) candidates(m *Members, relaying bool) (peers []*Peer) {
 	if len(r.coordinators) == 0 {
-		if count, settled := m.connected(); count >= m.Config.Size().Quorum() || !settled && !relaying || !r.table.HasDirectory {
+		if count, settled := m.connected(); count >= m.Config.Size().Quorum() || !settled && !relaying {
 			return nil
 		}
 		return slices.DeleteFunc(r.pool.up(), (*Peer).scout)
@@ -131,7 +131,7 @@ func (l *loop) notSent() *Error {
 	case len(l.r.pool.up()) > 0 && !l.s.path.Known() && l.r.search.refusal == "":
 		return notDone("see `tagma status`", "not sent: no node has sent a current route in time")
 	case len(l.r.coordinators) > 0 && l.r.search.refusal == "":
-		return notDone("check the node IDs, and give the address of a node that was added later; coordinators need protocol version 2; see `tagma status`",
+		return notDone("check the node IDs, and give the address of a node that was added later; see `tagma status`",
 			fmt.Sprintf("not sent: none of the coordinators %v has relayed answers from a quorum of group %d", l.r.coordinators, l.m.Config.Group))
 	}
 	return notDone(l.r.unreached(l.m), "not sent: "+l.m.Reachable())

@@ -117,7 +117,6 @@ func (r *Router) receiveControl(link *transport.Link, from auth.PublicKey, p con
 	}
 	switch m := p.Body.(type) {
 	case *control.Hello:
-		r.table.HasDirectory = r.table.HasDirectory || m.Version > 0
 		r.noteVersion(link, m.Version)
 	case *control.Refusal:
 		for _, l := range r.loops {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -16,15 +15,7 @@ func (r *Router) Adopt(s *directory.Snapshot, root *directory.Epoch) {
 	defer r.routing.Unlock()
 	if root.Config.Cluster == r.table.Group(0).Config.Cluster {
 		r.table.Adopt(s, root)
-		r.noteProtocol(s.Protocol())
 		r.publish()
-	}
-}
-
-// noteProtocol learns that the cluster has reached a version.
-func (r *Router) noteProtocol(version int) {
-	if protocol.Has(version, protocol.DelegatedRequests) {
-		r.delegations.Store(true)
 	}
 }
 

@@ -60,9 +60,7 @@ func (l *loop) steer(now message.Ticks) bool {
 	count, settled := l.m.connected()
 	s := route.Situation{Waiting: calls > 1 || calls == 1 && l.calls[l.watching] == nil}
 	if size := l.m.Config.Size(); calls > 0 && settled && l.via == nil {
-		// Among f+1 members a correct one refuses if the cluster has a directory after all.
-		s.Lost = count < size.Weak() || count < size.Quorum() && l.r.table.HasDirectory ||
-			len(l.r.coordinators) > 0 && len(l.r.candidates(l.m, l.via != nil)) == 0
+		s.Lost = count < size.Quorum() || len(l.r.coordinators) > 0 && len(l.r.candidates(l.m, l.via != nil)) == 0
 	}
 	if calls > 0 && l.m.guessed && len(l.r.pool.override) > 0 && l.m.failing(transport.RefusedKey, time.Second) > 0 {
 		l.s.path.Doubt() // the address may be that of another node ID
@@ -128,9 +126,6 @@ func (l *loop) askRoute(p *Peer, now message.Ticks) {
 	}
 	l.lookup.asked[p.Link] = now
 	l.r.sends.Send(p.Link, control.Packet{Nonce: l.lookup.nonce, Body: l.s.path.Request()}.Frame(l.m.Config.Cluster).Raw())
-	if p.scout() { // a node of protocol 1 answers only this with its closings
-		l.r.sends.Send(p.Link, (&message.Probe{}).Frame(l.m.Config).Raw())
-	}
 }
 
 // receiveRoute verifies one answer per request, so that no node can keep the client busy.
@@ -186,9 +181,6 @@ func (l *loop) located(now message.Ticks) bool {
 			l.r.pool.explore(l.r.table)
 		}
 		return !slices.ContainsFunc(l.r.pool.peers, (*Peer).connecting)
-	}
-	if !l.r.table.HasDirectory {
-		return count > 0 || l.confirmed(now)
 	}
 	return l.s.path.IsPinned() && !lost && !l.m.guessed || l.confirmed(now)
 }

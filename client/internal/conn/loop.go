@@ -179,7 +179,7 @@ func (l *loop) take(now message.Ticks) {
 	if l.coordinate(now); len(l.held) == 0 {
 		return
 	}
-	ready := l.sendable()
+	ready := l.sendable() && l.r.version.passes(l)
 	l.held = slices.DeleteFunc(l.held, func(k *Call) bool { return k.left || l.admit(k, now, ready) })
 	if !ready && len(l.held) > 0 {
 		l.r.askEpochs(l.m)
@@ -194,6 +194,8 @@ func (l *loop) admit(k *Call, now message.Ticks, ready bool) bool {
 		if k.deadline > now && !l.located(now) {
 			return false
 		}
+	case l.r.version.refusal() != nil:
+		err = l.r.version.refusal()
 	case denial != nil && l.confirmed(now):
 		err = denial
 	case denial == nil && ready && k.reach:

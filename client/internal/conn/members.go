@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,10 +25,6 @@ type Members struct {
 	Placement *placement.Configuration
 	IDs       []int   // node ID by seat, or -1
 	Peers     []*Peer // by seat
-
-	// Lacks has a key for each feature that the group has recently refused; package client adds and
-	// expires them. It starts empty when the members change, and when the client follows a restore.
-	Lacks sync.Map
 
 	chain []*message.Closing // what ended the epochs since the genesis; complete only for group 0
 	links []*transport.Link  // of Peers

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 const (
@@ -39,9 +38,6 @@ func (r *Router) claim(next *atomic.Int64, interval time.Duration) bool {
 // former owner could serve its last checkpoint for ever.
 func (s *Keyspace) CheckOwner(ctx context.Context, force bool) {
 	check := func(ctx context.Context) {
-		s.Router.routing.Lock()
-		s.Router.table.HasDirectory = s.Router.table.HasDirectory || protocol.Has(s.Router.Genesis().Protocol, protocol.Directory)
-		s.Router.routing.Unlock()
 		if s.Settle(ctx); ctx.Err() == nil {
 			s.owner.expiresAt.Store(s.Router.After(ownerExpiry))
 		}
@@ -54,16 +50,9 @@ func (s *Keyspace) CheckOwner(ctx context.Context, force bool) {
 }
 
 // StillOwner reports whether the route leads to a group whose proof has just verified.
-// On an upgraded cluster, that proof may be the first sign that there are routes to check.
-func (s *Keyspace) StillOwner(ctx context.Context, group uint64) bool {
+func (s *Keyspace) StillOwner(group uint64) bool {
 	s.Router.routing.Lock()
 	defer s.Router.routing.Unlock()
-	if !s.Router.table.HasDirectory {
-		s.Router.table.HasDirectory = true
-		s.Router.routing.Unlock()
-		s.Settle(ctx)
-		s.Router.routing.Lock()
-	}
 	return s.path.Known() && s.path.Group().Config.Group == group
 }
 

@@ -43,6 +43,7 @@ func Open(o Options) (*Keyspace, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.version.needed = max(o.Genesis.Protocol, o.Known.Protocol()) < protocol.OldestServed
 	r.first.Members()
 	go r.run()
 	if o.TrustAge > 0 {
@@ -71,14 +72,12 @@ func newRouter(o Options) (*Router, error) {
 		groups: map[uint64]*Members{}, suspects: map[auth.PublicKey]bool{}, keyspaces: map[Binding]*Keyspace{},
 	}
 	r.Signer = o.Key.ForRequests()
-	r.noteProtocol(o.Known.Protocol())
 	r.pool = pool{identity: identity, inbox: r.inbox, stalls: &r.stalls, override: maps.Clone(o.Addresses), event: o.Event, changed: r.linkChanged}
 	r.options.Known, r.options.Addresses, r.options.Coordinators = nil, r.pool.override, r.coordinators
 	r.genesis.Store(o.Genesis)
 	r.family = []files.Lineage{files.ReadLineage(o.Genesis, o.Dir)}
 	r.search.disabled, r.search.stamp = o.visiting, o.Stamp
 	r.operators = operatorWatch{nonce: rand.Uint64(), polledAt: time.Now(), asked: map[*transport.Link]uint64{}}
-	r.table.HasDirectory = r.table.HasDirectory || protocol.Has(o.Genesis.Protocol, protocol.Directory)
 	r.cache.load(o.Dir, r.table)
 	if err := r.loadTrust(o.TrustAge); err != nil {
 		return nil, err

@@ -71,7 +71,7 @@ func (r *Router) pollOperators(now time.Time) {
 	r.routing.Lock()
 	defer r.routing.Unlock()
 	w, root := &r.operators, r.table.Group(0).Config
-	if now.Sub(w.polledAt) < operatorsPoll || !r.table.HasDirectory {
+	if now.Sub(w.polledAt) < operatorsPoll {
 		return
 	}
 	w.polledAt = now

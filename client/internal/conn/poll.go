@@ -3,6 +3,7 @@ package conn
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/quorum"
@@ -112,17 +113,24 @@ func (s *Keyspace) Probe(ctx context.Context, wanted [][]wire.Digest) []Answer {
 func (s *Keyspace) Query(ctx context.Context, op []byte, grace time.Duration) []Answer {
 	ctx, cancel := sshagent.WithTimeout(ctx, s.Router.Timeout)
 	defer cancel()
-	question := func(cfg *message.Config) (questionID, func(int) []byte) {
+	return s.askAll(ctx, poll{question: queryOf(op), pause: repeatPause, enough: quorumAnswered, grace: grace})
+}
+
+// queryOf returns the poll.question that reads op in the cluster keyspace.
+func queryOf(op []byte) func(*message.Config) (questionID, func(int) []byte) {
+	return func(cfg *message.Config) (questionID, func(int) []byte) {
 		read := message.Read{Nonce: rand.Uint64(), Full: message.FullFromAll, Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{op}}
 		return readID(cfg, read.Nonce), toAll(read.Frame(cfg))
 	}
-	return s.askAll(ctx, poll{question: question, pause: repeatPause, enough: quorumAnswered, grace: grace})
 }
 
 // Survey has operations executed one after the other in a session of their own, and returns
 // every member's reply to each.
 func (s *Keyspace) Survey(ctx context.Context, ops [][]byte) [][]Answer {
 	session, out := newSession(), make([][]Answer, len(ops))
+	if s.CheckVersion(ctx) != nil {
+		return slices.Repeat([][]Answer{make([]Answer, len(s.Members().Peers))}, len(ops))
+	}
 	for i, op := range ops {
 		request := message.Request{Keyspace: s.Name, Session: session, Number: uint64(i) + 1, Acked: uint64(i)}
 		question := func(cfg *message.Config) (questionID, func(int) []byte) {

@@ -17,7 +17,7 @@ import (
 const quotaAge = time.Second
 
 // reachedQuota is what the members last said about a keyspace's shared quotas. A refusal itself
-// does not name its quota, because clients of earlier releases must understand it.
+// does not name its quota.
 type reachedQuota struct {
 	mu    sync.Mutex
 	asked time.Time

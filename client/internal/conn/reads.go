@@ -35,9 +35,6 @@ func (l *loop) read(k *Call) {
 
 // pingMembers measures the round trips that were not measured lately. The time of a read would include its wait for writes.
 func (l *loop) pingMembers() {
-	if !l.r.table.HasDirectory { // the nodes may be too old to answer
-		return
-	}
 	l.m.pinged = true
 	for _, p := range l.m.Peers {
 		if p.Connected() && l.r.claim(&p.distance.nextPing, pingInterval) {

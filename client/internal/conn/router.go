@@ -35,8 +35,6 @@ type Router struct {
 	options Options // without Known
 	genesis atomic.Pointer[files.Genesis]
 
-	delegations atomic.Bool // the cluster is known to accept requests that a temporary key has signed
-
 	began  time.Time // on the clock of sshagent.Now, which the ticks follow
 	stalls stalls
 	inbox  *transport.Inbox
@@ -44,6 +42,7 @@ type Router struct {
 
 	coordinators []int // Options.Coordinators
 	trust        trust
+	version      versionCheck
 
 	strange    atomic.Bool                      // a node has shown an unexpected key
 	generation atomic.Uint64                    // rises when the members of any keyspace may be outdated

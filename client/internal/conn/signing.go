@@ -3,7 +3,6 @@ package conn
 import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -47,12 +46,12 @@ type outgoingRequest struct {
 }
 
 // sign fills in the blank signatures.
-func (all outgoingRequests) sign(signer auth.Signer, together bool) {
+func (all outgoingRequests) sign(signer auth.Signer) {
 	var short []*wire.Frame
 	for _, q := range all {
 		switch f := q.Frame; {
 		case [auth.SignatureSize]byte(f.Signature) != blankSignature:
-		case together && len(f.Raw()) <= maxSharing:
+		case len(f.Raw()) <= maxSharing:
 			f.Signature[0] = 1 // so that a repeat in this round is no longer blank
 			short = append(short, f)
 		default:
@@ -65,7 +64,7 @@ func (all outgoingRequests) sign(signer auth.Signer, together bool) {
 // sendRequests signs and sends the requests of a round.
 func (r *Router) sendRequests() {
 	if r.defersSigning() {
-		r.requests.sign(r.Signer, protocol.Has(r.table.Policy().Protocol, protocol.SharedSignatures))
+		r.requests.sign(r.Signer)
 	}
 	for _, q := range r.requests {
 		q.loop.transmit(q.Send)

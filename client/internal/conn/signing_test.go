@@ -7,7 +7,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -28,16 +27,14 @@ func (countingDelegator) Delegate(wire.Digest) (auth.Signer, *auth.Delegation) {
 func TestRequestsOfARoundShareASignature(t *testing.T) {
 	const sessions = 10
 	for name, c := range map[string]struct {
-		version, opBytes, signatures int
-		agent                        bool
+		opBytes, signatures int
+		agent               bool
 	}{
-		"protocol 8":   {version: protocol.V8, opBytes: 100, signatures: 1},
-		"protocol 7":   {version: protocol.V7, opBytes: 100, signatures: sessions},
-		"long ones":    {version: protocol.V8, opBytes: maxSharing, signatures: sessions},
-		"an SSH agent": {version: protocol.V8, opBytes: 100, signatures: sessions, agent: true},
+		"short ones":   {opBytes: 100, signatures: 1},
+		"long ones":    {opBytes: maxSharing, signatures: sessions},
+		"an SSH agent": {opBytes: 100, signatures: sessions, agent: true},
 	} {
 		r := testLoop(t).r
-		r.table.Policy().Protocol = c.version
 		signer := &countingSigner{Signer: r.Signer}
 		if r.Signer = signer; c.agent {
 			r.Signer = countingDelegator{signer}

@@ -119,8 +119,6 @@ func (r *Router) succeed(l files.Lineage, table *route.Table) {
 	old := r.Genesis()
 	r.cache.succeed(old, l)
 	r.genesis.Store(l[0])
-	r.delegations.Store(false) // it may come from a backup of an earlier version
-	r.noteProtocol(l[0].Protocol)
 	r.family = append(r.family, l)
 	if !l[0].Continues(old) {
 		r.losses++

@@ -90,15 +90,6 @@ func TestSentWritesAreNotRepeatedInASuccessor(t *testing.T) {
 	}
 }
 
-func TestSuccessorLacksNoFeatureYet(t *testing.T) {
-	l := testLoop(t)
-	l.s.Members().Lacks.Store("a feature", struct{}{})
-	l.r.succeed(successorOf(t, l.r, true))
-	if _, lacks := l.s.Members().Lacks.Load("a feature"); lacks {
-		t.Error("a refusal of the old cluster counts for the restored one")
-	}
-}
-
 func TestFollowingNeedsSignaturesAndAddresses(t *testing.T) {
 	r := testLoop(t).r
 	l, _ := successorOf(t, r, false)
@@ -136,9 +127,6 @@ func TestRunningClientAsksForChangedOperators(t *testing.T) {
 	g := dialSilentGroup(t, 6, func(int) {})
 	g.AwaitLinks(g.ctx)
 	r := g.Router
-	r.routing.Lock()
-	r.table.HasDirectory = true
-	r.routing.Unlock()
 	r.pollOperators(time.Now().Add(operatorsPoll))
 	for asked := 0; asked < 3; {
 		select {

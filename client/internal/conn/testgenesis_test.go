@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -21,7 +22,7 @@ func publicHex(i int) string {
 }
 
 func testGenesis(n int) *files.Genesis {
-	g := &files.Genesis{Format: 1, Name: "täst & <co>", Created: "2026-11-24T10:00:00Z", Protocol: 1,
+	g := &files.Genesis{Format: 1, Name: "täst & <co>", Created: "2026-11-24T10:00:00Z", Protocol: protocol.Newest,
 		Clients: []string{publicHex(100)}, Params: files.NewGenesisParams(message.Defaults())}
 	for i := range n {
 		g.Nodes = append(g.Nodes, files.GenesisNode{ID: i, Key: publicHex(i), Address: fmt.Sprintf("127.0.0.1:%d", 7400+i), Zone: "z"})

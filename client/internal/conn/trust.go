@@ -77,7 +77,7 @@ func (r *Router) confirm() {
 	}
 	var result control.Result
 	if codec.Decode(out.Result, &result) != nil {
-		result.Version = 0 // protocol 1 has no directory, but its current members have answered
+		return
 	}
 	cfg := root.Members().Config
 	r.routing.Lock()

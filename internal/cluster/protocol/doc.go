@@ -28,8 +28,6 @@
 //     The conversion copies the trees, starts again after a crash, and empties those spaces.
 //   - Version 1 has no directory, and changes members only directly. The upgrade builds the directory
 //     from the members in force. Version 2 has no rows for retries or tasks.
-//   - Until a client has seen a sign of version 2, it sends control messages only if it cannot reach
-//     the members, or if its key is not in the genesis.
 //   - In a move at version 2, all writes use one credit and all writers wait for it. The source seals
 //     when it is overdrawn by 128 pages, and cancels after it has throttled writers for 30 s, or if the
 //     agreed time is ahead of the clocks. The target discards a page out of sequence, so the primary

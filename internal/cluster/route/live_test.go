@@ -20,9 +20,9 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/governance"
 )
 
-func oneGroup(protocol int) *client.Genesis {
+func oneGroup() *client.Genesis {
 	g := twoGroups()
-	g.Protocol, g.Nodes, g.Groups, g.Settings = protocol, g.Nodes[:4], nil, nil
+	g.Nodes, g.Groups, g.Settings = g.Nodes[:4], nil, nil
 	return g
 }
 
@@ -137,28 +137,23 @@ func TestSleepersFindTheirDataWithoutGroupZero(t *testing.T) {
 func TestReadOnlyDirectoryAfterAllKeysRotated(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
-	for _, protocol := range []int{1, client.NewestProtocol()} {
-		t.Run(fmt.Sprint("protocol ", protocol), func(t *testing.T) {
-			t.Parallel()
-			c := startCluster(t, oneGroup(protocol))
-			awake, dir := c.open(client.Options{}), c.clientDir()
-			check(t, os.Chmod(dir, 0o500))
-			t.Cleanup(func() { check(t, os.Chmod(dir, 0o700)) })
-			for id := range 4 {
-				check(t, increment(t.Context(), awake))
-				c.rotate(id)
-			}
-			late := c.open(client.Options{Dir: dir})
-			check(t, increment(t.Context(), late))
-			wantCount(t, late, 5)
-			check(t, late.ControlPlane().Await(deadline(t), func(m *placement.Configuration) bool { return m.Epoch == 4 }))
-		})
+	c := startCluster(t, oneGroup())
+	awake, dir := c.open(client.Options{}), c.clientDir()
+	check(t, os.Chmod(dir, 0o500))
+	t.Cleanup(func() { check(t, os.Chmod(dir, 0o700)) })
+	for id := range 4 {
+		check(t, increment(t.Context(), awake))
+		c.rotate(id)
 	}
+	late := c.open(client.Options{Dir: dir})
+	check(t, increment(t.Context(), late))
+	wantCount(t, late, 5)
+	check(t, late.ControlPlane().Await(deadline(t), func(m *placement.Configuration) bool { return m.Epoch == 4 }))
 }
 
 func TestTrustAge(t *testing.T) {
 	t.Parallel()
-	g := oneGroup(client.NewestProtocol())
+	g := oneGroup()
 	g.Created, g.Nodes = time.Now().Add(-48*time.Hour).UTC().Format(time.RFC3339), g.Nodes[:1]
 	c := startCluster(t, g)
 	day := client.Options{Dir: c.clientDir(), TrustAge: 24 * time.Hour}

@@ -105,7 +105,6 @@ func (p *Path) IsMoving() bool {
 
 // Refused takes a node's Refusal, and the group of its packet.
 func (p *Path) Refused(from auth.PublicKey, group uint64, r *control.Refusal) {
-	p.table.HasDirectory = true
 	g, named := p.Group(), len(r.Keyspace) > 0
 	switch seat := g.Seat(from); {
 	case seat < 0, named && !bytes.Equal(r.Keyspace, p.keyspace):
@@ -173,9 +172,9 @@ func (p *Path) Step(now message.Ticks, s Situation) (a Action) {
 		if p.other != nil {
 			p.use(p.other, p.group)
 		}
-		p.timeoutAt, p.doubted = 0, p.doubted || p.table.HasDirectory
+		p.timeoutAt, p.doubted = 0, true
 	}
-	incomplete := !p.Known() || p.group.Guessed && p.table.HasDirectory
+	incomplete := !p.Known() || p.group.Guessed
 	if (p.doubted || s.Lost || s.Waiting && incomplete) && now >= p.refreshAt {
 		a.Refresh, a.Turn, a.Explore = p.Request(), p.turn, s.Lost || p.refreshes >= minRefresh<<min(weak, 4)
 		p.doubted, p.turn = false, p.turn+1
@@ -188,7 +187,7 @@ func (p *Path) Step(now message.Ticks, s Situation) (a Action) {
 // Request returns the message that asks any node for this path's route.
 func (p *Path) Request() *control.GetRoute {
 	m := &control.GetRoute{Epoch: p.table.groups[0].Config.Epoch, Keyspace: p.keyspace}
-	if p.table.asksChanges && p.table.certified != nil {
+	if p.table.certified != nil {
 		m.Policy = p.table.certified.Number
 	}
 	return m

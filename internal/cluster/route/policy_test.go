@@ -30,8 +30,8 @@ func host(number int) directory.Client {
 	return directory.Client{Key: sha256.Sum256(fmt.Append(nil, number)), Name: fmt.Sprint("host-", number)}
 }
 
-func newPolicySource(t *testing.T, version int) *policySource {
-	f := &directory.Founding{Threshold: 1, Operators: []directory.Operator{{Key: directorytest.Signer(9).Public()}}, Policy: directory.FirstPolicy(version),
+func newPolicySource(t *testing.T) *policySource {
+	f := &directory.Founding{Threshold: 1, Operators: []directory.Operator{{Key: directorytest.Signer(9).Public()}}, Policy: directory.FirstPolicy(protocol.Newest),
 		Groups: []directory.FoundingGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything()}}}
 	for id := range 4 {
 		f.Nodes = append(f.Nodes, directory.Identity{Node: placement.Node{Key: directorytest.Signer(id).Public(), Address: fmt.Sprint("node:", 1+id)}})
@@ -68,7 +68,7 @@ func (s *policySource) learn(r *control.Route) error {
 }
 
 func TestRoutesCarryOnlyTheChangedClients(t *testing.T) {
-	s := newPolicySource(t, protocol.Newest)
+	s := newPolicySource(t)
 	unchanged := s.answer()
 	s.add(500)
 	first, second := s.answer(), s.answer()
@@ -91,7 +91,7 @@ func TestRoutesCarryOnlyTheChangedClients(t *testing.T) {
 }
 
 func TestReplayedPolicyIsNotTheBaseOfChanges(t *testing.T) {
-	s := newPolicySource(t, protocol.Newest)
+	s := newPolicySource(t)
 	old := &control.Route{Certificate: s.node.Certificate, Rows: []directory.Proof{s.node.ProvePolicy(0)}}
 	s.add(500)
 	check(t, s.learn(s.answer()))
@@ -102,7 +102,7 @@ func TestReplayedPolicyIsNotTheBaseOfChanges(t *testing.T) {
 }
 
 func TestFalseChangeOfThePolicyIsRefused(t *testing.T) {
-	s := newPolicySource(t, protocol.Newest)
+	s := newPolicySource(t)
 	before := s.node.Policy
 	check(t, s.Run(&directory.RevokeClient{Key: host(7).Key, Name: host(7).Name}))
 	s.publish()
@@ -114,14 +114,8 @@ func TestFalseChangeOfThePolicyIsRefused(t *testing.T) {
 	}
 }
 
-func TestOlderNodesAreAskedForRoutesInTheirOwnEncoding(t *testing.T) {
-	if m := newPolicySource(t, protocol.V5).table.Path([]byte("a")).Request(); len(codec.Encode(m)) != 8+4+1 {
-		t.Errorf("a request of protocol 5 is %+v", m)
-	}
-}
-
 func TestAdoptedPolicyReplacesTheKeptRow(t *testing.T) {
-	s := newPolicySource(t, protocol.Newest)
+	s := newPolicySource(t)
 	s.add(500)
 	check(t, s.learn(s.answer()))
 	s.add(501)

@@ -113,7 +113,7 @@ func (c *cluster) awaitLinks(links []*transport.Link, connected bool) {
 func TestConfinedAndReadOnlyKeys(t *testing.T) {
 	t.Parallel()
 	const confined, reader = 101, 102
-	c, ctx := startCluster(t, oneGroup(client.NewestProtocol())), t.Context()
+	c, ctx := startCluster(t, oneGroup()), t.Context()
 	owner := c.open(client.Options{Keyspace: "secret"})
 	check(t, increment(ctx, owner))
 	c.grant(confined, directory.Write, "app/*")
@@ -153,7 +153,7 @@ func TestConfinedAndReadOnlyKeys(t *testing.T) {
 func TestRevokedKey(t *testing.T) {
 	t.Parallel()
 	const revoked = 101
-	c, ctx := startCluster(t, oneGroup(client.NewestProtocol())), deadline(t)
+	c, ctx := startCluster(t, oneGroup()), deadline(t)
 	c.grant(revoked, directory.Write)
 	app := c.open(client.Options{Key: key(revoked)})
 	relayed := c.open(client.Options{Key: key(revoked), Addresses: c.only(1)})
@@ -197,7 +197,7 @@ func TestRevokedKey(t *testing.T) {
 func TestReadOnlyKeyLogsIn(t *testing.T) {
 	t.Parallel()
 	const reader = 101
-	c, ctx := startCluster(t, oneGroup(client.NewestProtocol())), deadline(t)
+	c, ctx := startCluster(t, oneGroup()), deadline(t)
 	owner := c.open(client.Options{})
 	secret, err := client.NewSecret(ctx, "password")
 	check(t, err)

@@ -113,17 +113,6 @@ func TestPathDuringAMove(t *testing.T) {
 	}
 }
 
-func TestNoRefreshWithoutADirectory(t *testing.T) {
-	table, _ := newTable(t)
-	table.HasDirectory = false
-	path := table.Path([]byte("k"))
-	for now := range message.Ticks(1000) {
-		if path.Step(now, route.Situation{Waiting: true}).Refresh != nil {
-			t.Fatal("a timeout sends a control message to protocol 1 nodes")
-		}
-	}
-}
-
 func TestCoordinatorAcceptsOnlySignedAnswersToItsQuestions(t *testing.T) {
 	table, _ := newTable(t)
 	cfg, me := table.Group(0).Config, public(clientKey)

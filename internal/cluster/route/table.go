@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // Group is the newest known epoch of a group. It is immutable, and its Config is the
@@ -48,8 +47,6 @@ type knownNode struct {
 
 // Table is what a client has verified of the directory. No entry is replaced by an older one.
 type Table struct {
-	// HasDirectory is set once there is any sign that the cluster runs protocol 2 or later.
-	HasDirectory bool
 	// Floor is the oldest directory version whose routes may be used.
 	Floor uint64
 
@@ -59,7 +56,6 @@ type Table struct {
 	policy       *directory.Policy
 	certified    *directory.Policy // the newest that a certificate has proven, or nil
 	certifiedRow []byte            // its row, if that is how it came
-	asksChanges  bool              // the nodes are known to understand GetRoute.Policy
 	verified     directory.Stamp   // the last, whose signatures need no second check
 	generation   uint64
 }
@@ -110,7 +106,6 @@ func (t *Table) Nodes() (nodes []Node) {
 
 // Adopt adds a directory and an epoch of group 0 that the caller has verified.
 func (t *Table) Adopt(s *directory.Snapshot, root *directory.Epoch) {
-	t.HasDirectory = t.HasDirectory || s.Version > 0 || len(s.Groups) > 1
 	t.advance(t.groups[0], root)
 	t.learnPolicy(s.Policy, s.Version > 0)
 	for _, n := range s.Nodes {
@@ -165,13 +160,10 @@ func (t *Table) learnRows(stamp directory.Stamp, proofs []directory.Proof) (chan
 	if slices.ContainsFunc(proofs, func(p directory.Proof) bool { return !p.Verify(stamp.Root) }) {
 		return false, directory.ErrUnproven
 	}
-	t.HasDirectory = true
 	for _, p := range proofs {
 		policy, group, node := new(directory.Policy), new(directory.Group), new(directory.Node)
 		switch key, value := p.Row.Key, p.Row.Value; {
 		case value == nil:
-		case protocol.Has(directory.ProvenProtocol(p.Row), protocol.ManyClients):
-			t.asksChanges = true
 		case key == directory.PolicyRow:
 			if !t.hasCertified(value) && codec.Decode(value, policy) == nil {
 				t.learnPolicy(policy, true)
@@ -198,7 +190,6 @@ func (t *Table) learnPolicy(p *directory.Policy, certified bool) {
 	if certified && (t.certified == nil || p.Number > t.certified.Number) {
 		t.certified, t.certifiedRow = p, nil
 	}
-	t.asksChanges = t.asksChanges || protocol.Has(p.Protocol, protocol.ManyClients) // a route has the version in another row
 }
 
 func (t *Table) learnNode(n Node, version uint64) {
@@ -228,7 +219,8 @@ func (t *Table) learnGroup(row *directory.Group, version uint64) (changed bool) 
 func (t *Table) put(e *directory.Epoch, row *directory.Group, version uint64) {
 	g := &Group{Epoch: e, row: row, version: version}
 	recorded, next := row.Seats, row.Orders.Step.Next
-	t.HasDirectory = t.HasDirectory || version > 0 || len(e.Members.Nodes) != len(recorded.Nodes)
+	// Protocol 1 gave a newcomer the ID of its seat, and a client directory may have only the closings of that time.
+	bySeat := len(t.groups) == 0 && version == 0 && len(e.Members.Nodes) == len(recorded.Nodes)
 	for seat, member := range e.Members.Nodes {
 		id := -1
 		if at := recorded.Of(member.Key); at >= 0 {
@@ -237,7 +229,7 @@ func (t *Table) put(e *directory.Epoch, row *directory.Group, version uint64) {
 			id = next.Nodes[at]
 		} else {
 			g.Guessed = true
-			if seat < len(recorded.Nodes) && (!t.HasDirectory || recorded.Members.Nodes[seat].Address == member.Address) {
+			if seat < len(recorded.Nodes) && (bySeat || recorded.Members.Nodes[seat].Address == member.Address) {
 				id = recorded.Nodes[seat]
 			}
 		}

@@ -115,23 +115,3 @@ func TestNewItemIsWrittenAcrossACompaction(t *testing.T) {
 		}
 	})
 }
-
-func TestNewItemIsWrittenBeforeProtocol8(t *testing.T) {
-	t.Parallel()
-	genesis := testcluster.Genesis(1)
-	genesis.Protocol = 7
-	w := newWorld(t, testcluster.Start(t, genesis, node.Options{}))
-	w.gateway().createHashed(4, true)
-	for operation, body := range creations {
-		g := w.gateway()
-		if a := g.send(g.request(operation, fmt.Sprintf(body, operation), time.Now())); a.Code != "" {
-			t.Errorf("%s got %s", operation, a.Raw)
-		}
-	}
-	g := w.gateway()
-	g.do("TransactWriteItems", "%s", transaction(20, `{"Put": {"TableName": "items", "Item": {"id": {"S": "a%d"}, "colour": {"S": "red"}}}}`, ""))
-	w.must(w.importItem(store.New(w.client, w.keyspace, store.Options{}), "import"))
-	if items, red := len(w.rows("i")), g.do("Scan", `{"TableName": "items", "IndexName": "colours"}`).Count; items != len(creations)+21 || red != 20 {
-		t.Errorf("the table has %d items, and its index %d", items, red)
-	}
-}

@@ -23,12 +23,6 @@ import (
 // For example, E replaces D in a group of four. A, B and C go on pushing, and the subscriber needs all three marks
 // until it has verified the closing. From then on any two of A, B, C and E suffice.
 
-// EndLegacy ends the subscriptions of earlier releases, after the last slot of an epoch. If they ended with
-// EndEpoch, their subscribers would read just when the next epoch begins, and replicas ignore reads then.
-func (h *Hub) EndLegacy() {
-	h.endEach(ReplicaChanged, func(s *stream) bool { return !s.canFollow })
-}
-
 // EndEpoch precedes the next epoch, if the replica stays a member. The next Flush must be in that epoch.
 func (h *Hub) EndEpoch() {
 	h.endEach(ReplicaChanged, func(s *stream) bool { return !s.knowsEpoch })

@@ -253,8 +253,8 @@ func TestASubscriptionThatIsStillOpeningEndsWithItsEpoch(t *testing.T) {
 	}
 }
 
-// A released subscriber ignores the updates of another epoch, so it must hear of the end in its own.
-func TestTheSubscriptionOfAnEarlierReleaseEndsInItsEpoch(t *testing.T) {
+// A subscriber that has not verified the epoch must hear of the end in that one.
+func TestASubscriptionThatCannotFollowEndsInItsEpoch(t *testing.T) {
 	g := newGroup(t, 1)
 	g.replicas[0].flood(bob, 1, "k")
 	last := g.cfg
@@ -315,17 +315,5 @@ func TestTheEventsOfARemovedSenderAreNotHeldAgainstAnother(t *testing.T) {
 	w.expectEvent(senderPatience + lazyTicks + firstAskTicks)
 	if len(w.Accused) > 0 {
 		t.Errorf("the seats %v are accused", w.Accused)
-	}
-}
-
-func TestOnlyTheSubscriptionOfAnEarlierReleaseEndsWithTheLastSlot(t *testing.T) {
-	g := newGroup(t, 1)
-	g.watch("k")
-	g.change(0, newcomer) // the watcher has not verified this epoch yet
-	r := g.replicas[0]
-	r.flood(bob, 1, "k")
-	r.hub.EndLegacy()
-	if r.hub.streams[streamID{alice, 1}] == nil || len(r.hub.streams) != 1 {
-		t.Errorf("the replica has the subscriptions %v", r.hub.streams)
 	}
 }

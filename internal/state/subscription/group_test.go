@@ -28,6 +28,8 @@ var (
 // group is replicas of the real store with a hub each, and their subscribers. It has no consensus:
 // the test executes each slot on all replicas. Frames take no time unless the test holds them back.
 type group struct {
+	plain bool // openings ask for no row digests, as those of v0.8 may
+
 	*testing.T
 	cfg      *message.Config
 	now      message.Ticks
@@ -56,7 +58,6 @@ type replica struct {
 	charged map[auth.PublicKey]int
 	deaf    bool                    // it gets no requests
 	tamper  func(*Update) []*Update // replaces each of its updates
-	old     bool                    // it knows no row digests, like release v0.5
 	lagging bool                    // it executes nothing for now
 	missed  [][]kv.Op
 
@@ -137,10 +138,8 @@ func (r *replica) request(client auth.PublicKey, read *message.Read) {
 	case err != nil:
 		r.g.Fatalf("a request does not decode: %v", err)
 	case r.deaf:
-	case r.old && len(read.Ops) > 1:
-		answer := message.ReadAnswer{Nonce: read.Nonce, Items: make([]message.ReadItem, len(read.Ops))}
-		r.g.toClient = append(r.g.toClient, letter{r.seat, answer.Frame(r.g.cfg, r.seat), read.Nonce})
 	case q.Open != nil:
+		q.Open.RowDigests = q.Open.RowDigests && !r.g.plain
 		r.hub.Open(client, read.Nonce, read.Keyspace, q)
 	default:
 		r.hub.Renew(client, read.Nonce, q)

@@ -48,7 +48,7 @@ type Replica interface {
 //   - Advance at the start of each round, and again at the next tick while Wakes is true.
 //   - Open for a request with an Opening that has passed the read barrier, and Renew for any other.
 //   - Observer and Wrote while it executes a committed slot, and then EndSlot.
-//   - EndLegacy after the last slot of an epoch, and EndEpoch before it enters the next as a member.
+//   - EndEpoch before it enters the next epoch as a member.
 //   - EndAll if the state or the epoch changes in any other way.
 //   - Flush after each of these, unless it may not show its state.
 type Hub struct {
@@ -134,7 +134,6 @@ func (h *Hub) apply(s *stream, q *Request) {
 	}
 	s.serial, s.role, s.turn, s.renewedAt = q.Serial, q.Role, q.Turn, h.now
 	s.lasts, s.knowsEpoch = h.replica.Linked(s.id.client, s.id.nonce), q.KnowsEpoch
-	s.canFollow = s.canFollow || q.KnowsEpoch
 	if s.wantsMark = s.wantsMark || q.WantMark; s.wantsMark {
 		h.schedule(s)
 	} else if s.sendable() {

@@ -25,11 +25,11 @@ const (
 
 // A Request travels as the first operation of a message.Read, whose nonce identifies the subscription.
 // So it passes the read barrier, counts towards its client's share, and is never forwarded by a
-// coordinator. A replica of an earlier release answers that the operation is malformed, and blames nobody.
+// coordinator. A replica whose machine has no subscriptions answers that the operation is malformed, and blames nobody.
 const requestPrefix = "\xffsubscribe 1"
 
-// rowDigestsOp follows an opening that asks for row digests. A replica of release v0.5 therefore does not
-// take that read for a request. It answers both operations as malformed, and blames nobody either.
+// rowDigestsOp follows an opening that asks for row digests. A subscriber of v0.8 leaves it out once a member,
+// which may be faulty, has answered an opening as an ordinary read.
 const rowDigestsOp = "\xffrow digests 1"
 
 // Role says what a replica sends.
@@ -58,8 +58,7 @@ type Request struct {
 	KnowsEpoch bool
 }
 
-// knowsEpochBit carries Request.KnowsEpoch in the turn, which earlier releases only compare with the last one.
-// Their subscribers never set it.
+// knowsEpochBit carries Request.KnowsEpoch in the turn.
 const knowsEpochBit = 1 << 63
 
 // Opening defines a subscription, which starts after Request.Verified. A replica that has lost a
@@ -76,16 +75,6 @@ type Opening struct {
 // IsRequest reports whether a read carries a Request.
 func IsRequest(q *message.Read) bool {
 	return (len(q.Ops) == 1 || len(q.Ops) == 2 && string(q.Ops[1]) == rowDigestsOp) && bytes.HasPrefix(q.Ops[0], []byte(requestPrefix))
-}
-
-// answersRowDigests reports whether a frame is the answer to a read that asked for row digests.
-func answersRowDigests(cfg *message.Config, f *wire.Frame) bool {
-	m, err := message.Decode(cfg, f)
-	if err != nil {
-		return false
-	}
-	a, ok := m.ReadAnswer()
-	return ok && len(a.Items) == 2
 }
 
 // Read wraps the request.
@@ -191,7 +180,7 @@ type Update struct {
 	Revisions []Revision // ascending, and only from the sender; at most a window
 }
 
-// lasting is a value of Update.After, which earlier releases ignore in an update without revisions.
+// lasting is a value of Update.After in an update without revisions.
 const lasting = -1
 
 // Lasts reports whether the replica says that it keeps the subscription for as long as its link lives,

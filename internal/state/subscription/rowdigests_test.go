@@ -2,7 +2,6 @@ package subscription
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"testing"
 
@@ -25,7 +24,7 @@ func TestSubscribersOfBothFormsShareEvents(t *testing.T) {
 	g := newGroup(t, 4)
 	g.changeLongValues() // these come from the history
 	watchers := []*watcher{g.watch("k", withPrevious, from(2)), g.watch("k", from(2))}
-	g.replicas[0].old = true
+	g.plain = true
 	watchers = append(watchers, g.watch("k", withPrevious, from(2)), g.watch("k", from(2)))
 	heads := map[uint64]bool{}
 	g.replicas[0].tamper = func(u *Update) []*Update {
@@ -47,25 +46,6 @@ func TestSubscribersOfBothFormsShareEvents(t *testing.T) {
 	}
 }
 
-func TestASubscriberMeetsAnyNumberOfOlderMembers(t *testing.T) {
-	for old := range 1 << 4 {
-		t.Run(fmt.Sprintf("%04b", old), func(t *testing.T) {
-			g := newGroup(t, 4)
-			for _, r := range g.replicas {
-				r.old = old&(1<<r.seat) != 0
-			}
-			w := g.watch("k", withPrevious)
-			g.changeLongValues()
-			w.ticksUntil(g.revision())
-			serving := w.seatsWhere(seat.answers).Len()
-			if late := old == 1<<3; w.plain != (old != 0 && !late) || serving != 4 && !late || len(w.Accused) > 0 {
-				t.Errorf("plain: %v, with %d members, accusing %v", w.plain, serving, w.Accused)
-			}
-			w.check(g.revision())
-		})
-	}
-}
-
 func TestAForgedPreviousValueIsNeverDelivered(t *testing.T) {
 	g := newGroup(t, 4)
 	g.slot(put("k", 3000))
@@ -83,48 +63,22 @@ func TestAForgedPreviousValueIsNeverDelivered(t *testing.T) {
 	}
 }
 
-// A member that has missed the second opening still has the other form, and its marks would accuse a correct sender.
-func TestAnswersToTheReplacedOpeningDoNotCount(t *testing.T) {
-	g := newGroup(t, 4)
-	g.replicas[0].old = true
-	for _, r := range g.replicas[1:] {
-		r.tamper = func(u *Update) []*Update {
-			if r.deaf = true; r.seat == 3 { // so it is sent no second opening, and its answer is late
-				g.watchers[u.Nonce].Disconnected(r.seat)
-			}
-			return []*Update{u}
-		}
-	}
-	w := g.watch("k", withPrevious)
-	if g.changeLongValues(); w.State() != Connecting || w.seats[3].granted {
-		t.Errorf("the subscription has state %d and the members %+v, but only the first has its form", w.State(), w.seats)
-	}
-	for _, r := range g.replicas {
-		r.deaf, r.tamper = false, nil
-	}
-	w.ticksUntil(g.revision())
-	if w.check(g.revision()); len(w.Accused) > 0 {
-		t.Errorf("the subscriber accuses %v", w.Accused)
-	}
-}
-
 func TestALiarCannotReopenAnOpenSubscription(t *testing.T) {
 	g := newGroup(t, 4)
 	w := g.watch("k")
 	w.Receive(3, (&message.ReadAnswer{Nonce: w.o.Nonce, Items: make([]message.ReadItem, 2)}).Frame(g.cfg, 3), g.now)
 	g.changeLongValues()
-	if w.check(g.revision()); w.plain || g.replicas[0].hub.counts.Opened != 1 {
-		t.Errorf("plain: %v, after %d openings", w.plain, g.replicas[0].hub.counts.Opened)
+	if w.check(g.revision()); g.replicas[0].hub.counts.Opened != 1 {
+		t.Errorf("%d openings", g.replicas[0].hub.counts.Opened)
 	}
 }
 
 func TestAMalformedAnswerCountsAgainstItsMember(t *testing.T) {
 	g := newGroup(t, 4)
-	g.replicas[0].old = true
 	w := g.watch("k")
 	header := (&message.ReadAnswer{}).Frame(g.cfg, 1).Header
-	if w.Receive(1, wire.Encode(header, []byte{1}), g.now); !w.plain || w.seats[1].state != unsupported {
-		t.Errorf("plain: %v, and the member has state %d", w.plain, w.seats[1].state)
+	if w.Receive(1, wire.Encode(header, []byte{1}), g.now); w.seats[1].state != unsupported {
+		t.Errorf("the member has state %d", w.seats[1].state)
 	}
 }
 

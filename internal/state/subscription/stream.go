@@ -50,7 +50,6 @@ type stream struct {
 	lasts     bool // see Update.Lasts
 
 	knowsEpoch bool // a request of the present epoch has said so; see Request
-	canFollow  bool // a request of any epoch has
 
 	base     Link    // the link before the backlog
 	backlog  []entry // ascending; they cost at most backlogWindows windows

@@ -50,7 +50,6 @@ type Subscriber struct {
 	state  State
 	now    message.Ticks
 	grant  wire.Digest // on which q members agreed
-	plain  bool        // a member knows no row digests, so none uses them
 	seats  []seat
 	ledger ledger
 	roles  roles
@@ -87,7 +86,7 @@ const (
 	serving                      // it has the subscription
 	silent                       // it had the subscription, but has lost its link or missed a renewal
 	ended                        // it has ended or refused the subscription, and is asked again at the next renewal
-	unsupported                  // it runs an earlier release or another machine, and is asked again after it reconnects
+	unsupported                  // it runs another machine, and is asked again after it reconnects
 )
 
 // NewSubscriber returns a subscriber whose first Step sends the openings.
@@ -132,7 +131,7 @@ func (s *Subscriber) Receive(from int, f *wire.Frame, now message.Ticks) {
 	}
 	x := &s.seats[from]
 	if message.Kind(f.Kind) == message.KindReadAnswer {
-		s.notUnderstood(from, f)
+		s.lose(from, unsupported) // it has taken an opening for an ordinary read
 		return
 	}
 	u, err := DecodeUpdate(f)
@@ -151,27 +150,6 @@ func (s *Subscriber) Receive(from int, f *wire.Frame, now message.Ticks) {
 	case Forgotten:
 		if x.subscribed() {
 			s.lose(from, s.timers.rejoin(from))
-		}
-	}
-}
-
-// notUnderstood takes the answer of a member that has taken an opening for an ordinary read.
-//
-// Marks of different forms never match, so a subscription that is still connecting begins again without row
-// digests. An open one goes on without that member, because a liar must not make the others drop their events.
-func (s *Subscriber) notUnderstood(from int, answer *wire.Frame) {
-	switch {
-	case s.plain && answersRowDigests(s.o.Config, answer): // to an opening that has been replaced
-	case s.plain || s.state == Open:
-		s.lose(from, unsupported)
-	default:
-		s.plain = true
-		for id := range s.seats {
-			s.forgetSaid(id)
-			x := &s.seats[id]
-			if x.granted, x.openedAs = false, s.serial+1; x.state != ended {
-				x.state = unasked
-			}
 		}
 	}
 }
@@ -444,7 +422,7 @@ func (s *Subscriber) request(renewed quorum.Set) {
 // open asks a member to open the subscription after the verified revision.
 func (s *Subscriber) open(seat int) {
 	x := &s.seats[seat]
-	s.send(seat, &Request{Open: &Opening{Op: s.o.Op, Ranges: s.o.Ranges, Window: uint32(s.o.Window), Link: s.ledger.base, RowDigests: !s.plain}})
+	s.send(seat, &Request{Open: &Opening{Op: s.o.Op, Ranges: s.o.Ranges, Window: uint32(s.o.Window), Link: s.ledger.base, RowDigests: true}})
 	if x.state != asked { // on a slow link, the answer to the first attempt still counts
 		x.openedAs = s.serial
 	}

@@ -33,7 +33,7 @@ const (
 	// batchEntries bounds a batch, and so the items whose writers wait for it.
 	batchEntries = 512
 	// With the comparison of the schema, a batch is within the default of max-txn-ops in each shard,
-	// and within the shards that every protocol version allows.
+	// and within the shards of a narrow transaction.
 	batchOps    = kv.MaxTxnOps - 1
 	batchShards = twophase.NarrowParts - 1
 )

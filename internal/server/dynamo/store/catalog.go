@@ -31,9 +31,6 @@ func (s *Store) Describe(ctx context.Context, name string) (*schema.Table, error
 
 // Create makes a table. It first finishes the deletion of an earlier one of that name.
 func (s *Store) Create(ctx context.Context, definition *schema.Table) error {
-	if err := s.checkStreamsWork(ctx, definition); err != nil {
-		return err
-	}
 	stored, retry := storedName(definition.Name), newRetries()
 	const steps = 3 // without a rival: delete, create, publish
 	for step := 1; ; step++ {

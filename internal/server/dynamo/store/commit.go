@@ -88,8 +88,6 @@ type commit struct {
 	unexplained bool
 	// lost says that the last attempt's compares have failed, and raced that an item was found changed at any time.
 	lost, raced bool
-	// usesHistory says that the last attempt has compared missing rows with the history of their shards (missing.go).
-	usesHistory bool
 	// evaluate applies the changes to the items as they were read, and reports whether to write.
 	evaluate func() bool
 }
@@ -141,9 +139,6 @@ func (c *commit) run(ctx context.Context) (err error) {
 			return err
 		}
 		done, err := turn.Commit(ctx, parts...)
-		if c.metOldGroup(err) {
-			continue
-		}
 		if c.lost = !done && err == nil; !c.lost {
 			return err
 		}
@@ -218,12 +213,11 @@ func (c *commit) parts(writes bool, held *memory.Hold) ([]client.Part, error) {
 			}
 		}
 	}
-	c.usesHistory = c.store.oldGroups.unlikely()
 	for _, it := range c.items {
-		add(it.guard.table, it.txn(it.seen.unchanged(it.row, c.usesHistory), writes))
+		add(it.guard.table, it.txn(it.seen.unchanged(it.row), writes))
 	}
 	if c.token != nil {
-		add(c.token.Table, c.token.txn(c.usesHistory, writes))
+		add(c.token.Table, c.token.txn(writes))
 	}
 	if !writes {
 		return parts, nil

@@ -63,9 +63,7 @@ func (s *Store) insert(ctx context.Context, changes []Change) (committed bool, _
 	if err != nil {
 		return false, err
 	}
-	committed, err = s.transact(ctx, parts...)
-	c.metOldGroup(err) // the transaction that follows takes that into account
-	return committed, err
+	return s.transact(ctx, parts...)
 }
 
 // presumeMissing takes the place of a read of the items, which are in one table. It reports false if it has found one of

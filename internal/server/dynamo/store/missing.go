@@ -1,11 +1,6 @@
 package store
 
 import (
-	"errors"
-	"sync/atomic"
-	"time"
-
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -27,31 +22,10 @@ type sighting struct {
 
 func (r fetched) sighting() sighting { return sighting{mod: r.pair.Mod, at: r.at} }
 
-// unchanged is the condition that nobody has written the row since. Without the history, it misses a put that a delete has followed.
-func (s sighting) unchanged(row []byte, useHistory bool) kv.Compare {
-	if s.mod == 0 && useHistory {
+// unchanged is the condition that nobody has written the row since.
+func (s sighting) unchanged(row []byte) kv.Compare {
+	if s.mod == 0 {
 		return kv.UnchangedSince(row, s.at)
 	}
 	return kv.ModIs(row, s.mod)
-}
-
-// upgradePoll is how long a Store takes the cluster to run a protocol version before 8, which lacks kv.UnchangedSince.
-const upgradePoll = 10 * time.Second
-
-// oldGroups remembers when a group has last refused kv.UnchangedSince.
-type oldGroups struct{ refused atomic.Pointer[time.Time] }
-
-func (o *oldGroups) unlikely() bool {
-	refused := o.refused.Load()
-	return refused == nil || time.Since(*refused) > upgradePoll
-}
-
-// metOldGroup reports whether an attempt was refused for using the history, and has the next ones do without it.
-func (c *commit) metOldGroup(err error) bool {
-	unsupported := errors.Is(err, kv.CodeMalformed) || errors.Is(err, errors.ErrUnsupported) // in one shard, or across several
-	if !c.usesHistory || !unsupported || client.Unknown(err) {
-		return false
-	}
-	c.store.oldGroups.refused.Store(new(time.Now()))
-	return true
 }

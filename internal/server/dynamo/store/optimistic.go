@@ -55,7 +55,6 @@ func (c *commit) writeFromNearReplicas(ctx context.Context, held *memory.Hold) (
 		return false, err
 	}
 	committed, err = c.store.transact(ctx, parts...)
-	c.metOldGroup(err) // the next attempt follows in any case
 	if err == nil && !committed {
 		c.store.Counts.Conflicts.Add(1)
 		c.unexplained = true

@@ -78,8 +78,6 @@ type Store struct {
 	clock  clock
 	tasks  tasks
 	skips  skipLog
-
-	oldGroups oldGroups
 }
 
 // New returns a Store for the tables of a keyspace. It does not contact the cluster.

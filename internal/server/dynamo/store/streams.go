@@ -3,14 +3,12 @@ package store
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -84,33 +82,10 @@ func EndStream(t *schema.Table) {
 	}
 }
 
-var errStreamsNeedUpgrade = apierr.Invalid("Streams need protocol version 8. Upgrade all nodes, and then run `tagma upgrade`.")
-
-// explainOldGroup names the next step if a group has refused an operation that streams need.
-func explainOldGroup(err error) error {
-	if errors.Is(err, kv.CodeMalformed) || errors.Is(err, errors.ErrUnsupported) {
-		return errStreamsNeedUpgrade
-	}
-	return err
-}
-
 func generationOf(ctx context.Context, c *client.Client) (int64, error) {
 	result, err := c.Execute(ctx, kv.GetHistory{})
 	history, _ := result.Reply.(kv.HistoryReply)
-	return history.Generation, explainOldGroup(err)
-}
-
-// checkStreamsWork precedes the creation of a table, so that a refusal leaves nothing behind.
-func (s *Store) checkStreamsWork(ctx context.Context, definition *schema.Table) error {
-	if len(definition.Streams) == 0 {
-		return nil
-	}
-	home, bad := catalog.Home(s.keyspace, storedName(definition.Name))
-	if bad != nil {
-		return nil // the creation explains that
-	}
-	_, err := generationOf(ctx, s.client.Keyspace(home))
-	return err
+	return history.Generation, err
 }
 
 // bindStreams completes the streams of a schema that was read from some rows, or is about to be stored there.
@@ -221,7 +196,7 @@ func (k *task) switchStream(ctx context.Context, next *schema.Table, s *schema.S
 
 func (k *task) beginStream(ctx context.Context, _ *schema.Table, s *schema.Stream) ([]kv.Op, error) {
 	if err := k.table.rows.ControlPlane().HoldHistory(ctx, StreamRetention); err != nil {
-		return nil, explainOldGroup(err)
+		return nil, err
 	}
 	s.State = schema.StreamEnabled
 	if s.FromStart {

@@ -103,7 +103,7 @@ func (v *survey) readShards(ctx context.Context, rows *client.Table) {
 	v.took = v.at.Sub(began)
 }
 
-// readGenerations also returns a result with an error. Before protocol version 8, each generation is 0.
+// readGenerations also returns a result with an error.
 func readGenerations(ctx context.Context, rows *client.Table) (map[shard.Place]int64, error) {
 	var mu sync.Mutex
 	generations := map[shard.Place]int64{}
@@ -111,7 +111,7 @@ func readGenerations(ctx context.Context, rows *client.Table) (map[shard.Place]i
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		generation, err := generationOf(ctx, c)
-		if err != nil && !errors.Is(err, errStreamsNeedUpgrade) {
+		if err != nil {
 			return err
 		}
 		mu.Lock()

@@ -103,8 +103,8 @@ func tokenIsLive(value []byte, now time.Time) bool {
 	return len(value) == sha256.Size+8 && now.Sub(time.Unix(int64(binary.BigEndian.Uint64(value[sha256.Size:])), 0)) < tokenLife
 }
 
-func (t *tokenRow) txn(useHistory, writes bool) kv.Txn {
-	op := kv.Txn{Compares: []kv.Compare{t.seen.unchanged(t.Row, useHistory)}}
+func (t *tokenRow) txn(writes bool) kv.Txn {
+	op := kv.Txn{Compares: []kv.Compare{t.seen.unchanged(t.Row)}}
 	if writes {
 		op.Then = []kv.Op{kv.Put{Key: t.Row, Value: binary.BigEndian.AppendUint64(t.digest[:], uint64(t.now.Unix()))}}
 	}
