@@ -64,7 +64,16 @@ type Client struct {
 	txns     *txnState   // likewise
 	part     tablePart
 	as       kv.As // without an operation; see As
-	borrowed bool  // Close does nothing
+	caller   callerTraits
+	borrowed bool // Close does nothing
+}
+
+// callerTraits says who makes the calls of a Client. The clients that it derives, such as those of
+// other keyspaces and of a table's shards, inherit them.
+type callerTraits struct {
+	fanOut      bool // it makes other calls at the same time; see conn.Call.FanOut
+	ownsStream  bool // it may discard a stream's records; see streamguard.go
+	timesLeases bool // the deadline of each keep-alive is that of its lease
 }
 
 // Open makes a client and begins to connect to all replicas; it does not wait
@@ -131,7 +140,17 @@ func (c *Client) Keyspace(name string) *Client {
 
 // bind returns a client of another session on the same connection. It acts for no user.
 func (c *Client) bind(b conn.Binding) *Client {
-	return &Client{conn: c.conn.Router.Bind(b), reads: c.reads, shards: c.shards, txns: c.txns, borrowed: true}
+	return &Client{conn: c.conn.Router.Bind(b), reads: c.reads, shards: c.shards, txns: c.txns, caller: c.caller, borrowed: true}
+}
+
+// fanOut is ControlPlane.FanOut.
+func (c *Client) fanOut(calls int) *Client {
+	if calls <= 1 {
+		return c
+	}
+	marked := *c
+	marked.caller.fanOut = true
+	return &marked
 }
 
 // Genesis is the cluster's genesis. It changes when the client follows a restore or a recovery.

@@ -27,6 +27,10 @@ func (c *Client) ControlPlane() ControlPlane { return ControlPlane{c} }
 // timeout anew whenever one of them is answered, up to the deadline of ctx.
 func (p ControlPlane) Soon(ctx context.Context) context.Context { return p.Client.soon(ctx) }
 
+// FanOut returns the client for so many calls that one caller makes at the same time. Their answers
+// then delay no later call, for which the client would otherwise expect as many callers to return.
+func (p ControlPlane) FanOut(calls int) *Client { return p.Client.fanOut(calls) }
+
 // ReadQuery is Client.Read for a query of package service, which replicas may run in their workers.
 func (p ControlPlane) ReadQuery(ctx context.Context, op []byte) ([]byte, error) {
 	out := p.Client.current().conn.Do(ctx, &conn.Call{Op: op, Read: true, MayWrite: true, Query: true})

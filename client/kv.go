@@ -43,7 +43,7 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 	}
 	if isKeepAlive(op) {
 		part := c.part
-		c = c.bind(conn.Binding{Keyspace: string(c.conn.Name), KeepAlives: keepAlivesOf(ctx)})
+		c = c.bind(conn.Binding{Keyspace: string(c.conn.Name), KeepAlives: c.caller.keepAlives()})
 		c.part = part
 	}
 	return c.result(ctx, &conn.Call{Op: raw, Transient: leavesNothing(op), Effect: effectOfAnswer})
@@ -84,7 +84,7 @@ func (c *Client) read(ctx context.Context, raw []byte, exact bool) (kv.Result, e
 
 // result makes a call whose operation comes from encode.
 func (c *Client) result(ctx context.Context, k *conn.Call) (kv.Result, error) {
-	k.Checked, k.FanOut = true, k.FanOut || c.part.fanOut
+	k.Checked, k.FanOut = true, k.FanOut || c.caller.fanOut
 	if k.MaxAge > 0 {
 		stale := *k // a Call is used once
 		if result, done, err := c.askStale(ctx, &stale); done {

@@ -15,14 +15,16 @@ import (
 // lease may have ended: the cluster says so, or has not answered for the time to live.
 func (c *Client) Keep(ctx context.Context, id int64) error {
 	ttl := kv.MinTTL * time.Second
+	keeper := *c
+	keeper.caller.timesLeases = true
 	alive := time.Now().Add(c.conn.Router.Timeout)
 	if g := c.conn.LastGrant.Load(); g != nil && g.ID == id && g.Until.After(alive) {
 		alive = g.Until // a busy cluster may take longer than the timeout for the first renewal
 	}
 	for {
 		asked := time.Now()
-		asking, cancel := context.WithDeadline(context.WithValue(ctx, endsWithLease{}, true), alive)
-		reply, _, err := execute[kv.LeaseReply](asking, c, kv.KeepAlive{ID: id})
+		asking, cancel := context.WithDeadline(ctx, alive)
+		reply, _, err := execute[kv.LeaseReply](asking, &keeper, kv.KeepAlive{ID: id})
 		cancel()
 		switch {
 		case ctx.Err() != nil:
@@ -41,11 +43,8 @@ func (c *Client) Keep(ctx context.Context, id int64) error {
 	}
 }
 
-// endsWithLease marks a context whose deadline is that of the lease that it renews.
-type endsWithLease struct{}
-
-func keepAlivesOf(ctx context.Context) conn.KeepAlives {
-	if ctx.Value(endsWithLease{}) != nil {
+func (t callerTraits) keepAlives() conn.KeepAlives {
+	if t.timesLeases {
 		return conn.TimedKeepAlives
 	}
 	return conn.UntimedKeepAlives

@@ -21,8 +21,6 @@ type tablePart struct {
 	point shard.Point
 	node  *shardNode
 	mode  shardMode
-
-	fanOut bool // its caller calls other shards at the same time
 }
 
 // shardMode says how the client of a shard sends its operations.
@@ -82,7 +80,7 @@ func (c *Client) shardClient(t *Table, n *shardNode, mode shardMode) *Client {
 // oneOfMany is shardClient for a caller that calls other shards at the same time.
 func (t *Table) oneOfMany(n *shardNode, mode shardMode) *Client {
 	s := t.home.shardClient(t, n, mode)
-	s.part.fanOut = true
+	s.caller.fanOut = true
 	return s
 }
 

@@ -12,11 +12,11 @@ import (
 // may send. A shard can also be opened as a plain keyspace, as by a gateway or by --keyspace. So Client.Execute, which all
 // of these use, asks a shard for its stream's period before it sends an operation that would discard records.
 
-// streamOwnerKey marks the context of the two calls that are exempt: HoldHistory and TrimStream of TableControl.
-type streamOwnerKey struct{}
-
-func asStreamOwner(ctx context.Context) context.Context {
-	return context.WithValue(ctx, streamOwnerKey{}, struct{}{})
+// asStreamOwner returns the table for the two calls that are exempt: HoldHistory and TrimStream of TableControl.
+func (t *Table) asStreamOwner() *Table {
+	home := *t.home
+	home.caller.ownsStream = true
+	return t.through(&home)
 }
 
 // protectStream fails with ErrStreamHistory if op would compact a shard that has a stream, or shorten that stream's period.
@@ -39,7 +39,7 @@ func (c *Client) protectStream(ctx context.Context, op kv.Op) error {
 // refuseStreamAbove fails with ErrStreamHistory if c is of a shard whose stream needs more than so many milliseconds of history.
 func (c *Client) refuseStreamAbove(ctx context.Context, millis int64) error {
 	keyspace := string(c.current().conn.Name)
-	if _, inTable := shard.HomeOf(keyspace); !inTable || ctx.Value(streamOwnerKey{}) != nil {
+	if _, inTable := shard.HomeOf(keyspace); !inTable || c.caller.ownsStream {
 		return nil
 	}
 	h, err := shardHistory(ctx, c)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/catalog"
-	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -113,9 +112,9 @@ func (p ControlPlane) OpenTables(ctx context.Context) (open []catalog.OpenTable,
 	for some := range slices.Chunk(listed, tablesAtOnce) {
 		tables, errs := make([]*catalog.OpenTable, len(some)), make([]error, len(some))
 		var asking sync.WaitGroup
-		together := fanout.With(ctx, len(some))
+		together := c.fanOut(len(some))
 		for i, name := range some {
-			asking.Go(func() { tables[i], errs[i] = tableIfOpen(together, c, name) })
+			asking.Go(func() { tables[i], errs[i] = tableIfOpen(ctx, together, name) })
 		}
 		asking.Wait()
 		for i, t := range tables {

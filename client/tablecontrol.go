@@ -17,6 +17,19 @@ type TableControl struct{ table *Table }
 // ControlPlane returns the part of t that is for Tagma's own servers and tools.
 func (t *Table) ControlPlane() TableControl { return TableControl{t} }
 
+// FanOut is [ControlPlane.FanOut] for a table.
+func (x TableControl) FanOut(calls int) *Table { return x.table.through(x.table.home.fanOut(calls)) }
+
+// through returns the table as a copy of its home's client reaches it.
+func (t *Table) through(home *Client) *Table {
+	if home == t.home {
+		return t
+	}
+	other := *t
+	other.home = home
+	return &other
+}
+
 // GetSince is Table.GetStale, and also returns a revision of the key's shard for kv.UnchangedSince. The result was
 // true at that revision or a later one. Unlike RangeStale, it does not need the replicas to be at the same revision.
 func (x TableControl) GetSince(ctx context.Context, key []byte, maxAge time.Duration) (kv.KV, int64, error) {

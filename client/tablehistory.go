@@ -81,8 +81,7 @@ func (t *Table) SetHistory(ctx context.Context, period time.Duration) error {
 // HoldHistory makes a table keep at least so much history for its stream, whatever its own period and the cluster's
 // setting are. A period of 0 ends that. It works at the quota, and can be repeated.
 func (x TableControl) HoldHistory(ctx context.Context, period time.Duration) error {
-	t := x.table
-	return t.storePeriod(asStreamOwner(ctx), period, true)
+	return x.table.asStreamOwner().storePeriod(ctx, period, true)
 }
 
 func periodMillis(period time.Duration) (int64, error) {
@@ -134,8 +133,7 @@ func (t *Table) Compact(ctx context.Context, keep int64) error {
 
 // TrimStream is Table.Compact with 0, also for a table that has a stream.
 func (x TableControl) TrimStream(ctx context.Context) error {
-	t := x.table
-	return compactTable(asStreamOwner(ctx), t, 0)
+	return compactTable(ctx, x.table.asStreamOwner(), 0)
 }
 
 func compactTable(ctx context.Context, t *Table, keep int64) error {

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/tagma-db/tagma/internal/base/catalog"
-	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -53,10 +52,10 @@ const tablesAtOnce = 32
 
 // tryTables opens tables concurrently, and returns an error or nil for each.
 func (c *Client) tryTables(ctx context.Context, names []string) []error {
-	ctx, errs := fanout.With(ctx, len(names)), make([]error, len(names))
+	together, errs := c.fanOut(len(names)), make([]error, len(names))
 	var opening sync.WaitGroup
 	for i, name := range names {
-		opening.Go(func() { _, errs[i] = c.Table(ctx, name) })
+		opening.Go(func() { _, errs[i] = together.Table(ctx, name) })
 	}
 	opening.Wait()
 	return errs

@@ -149,7 +149,7 @@ func (r *orderedRead) askFrom(ctx context.Context, first *shardNode) {
 		running.Go(func() { answers[i] = r.ask(ctx, r.table.oneOfMany(n, withHeader), limit) })
 	}
 	c := r.table.oneOfMany(first, withHeader)
-	c.part.fanOut = len(nodes) > 0
+	c.caller.fanOut = len(nodes) > 0 || r.table.home.caller.fanOut
 	r.answers[first] = r.ask(ctx, c, r.op.Limit)
 	running.Wait()
 	for i, n := range nodes {

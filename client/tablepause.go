@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -79,10 +78,10 @@ func (p *tablePause) awaitLocks(ctx context.Context, c *Client) (err error) {
 
 // resume ends the pauses, also after ctx has ended. Where that fails, they end by themselves.
 func (p *tablePause) resume(ctx context.Context) {
-	ctx, stop := context.WithTimeout(fanout.With(context.WithoutCancel(ctx), len(p.paused)), releaseTime)
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
 	defer stop()
 	var resuming sync.WaitGroup
-	for _, c := range p.paused {
+	for _, c := range p.paused { // each is of Table.oneOfMany
 		resuming.Go(func() { _, _ = c.Execute(ctx, kv.Pause{Token: p.token, Resume: true}) })
 	}
 	resuming.Wait()

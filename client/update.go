@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -39,7 +38,13 @@ type txStore interface {
 	// tryTxn is Txn, except that it may fail with kv.CodeConflict.
 	tryTxn(ctx context.Context, op kv.Txn, turns *turns) (kv.Result, error)
 	Part(op kv.Txn) Part
+	// readerOf returns the store for so many concurrent reads.
+	readerOf(keys int) txStore
 }
+
+func (c *Client) readerOf(keys int) txStore { return c.fanOut(keys) }
+
+func (t *Table) readerOf(keys int) txStore { return t.ControlPlane().FanOut(keys) }
 
 func (c *Client) tryTxn(ctx context.Context, op kv.Txn, turns *turns) (kv.Result, error) {
 	return turns.execute(ctx, c, op)
@@ -219,11 +224,11 @@ const readsAtOnce = 128
 // fetch reads the present pairs of some keys.
 func (tx *Tx) fetch(keys []string) ([]kv.KV, error) {
 	pairs, errs := make([]kv.KV, len(keys)), make([]error, len(keys))
-	ctx := fanout.With(tx.ctx, len(keys))
+	store := tx.store.readerOf(len(keys))
 	for from := 0; from < len(keys); from += readsAtOnce {
 		var reading sync.WaitGroup
 		for i := from; i < min(from+readsAtOnce, len(keys)); i++ {
-			reading.Go(func() { pairs[i], _, errs[i] = tx.store.Get(ctx, []byte(keys[i])) })
+			reading.Go(func() { pairs[i], _, errs[i] = store.Get(tx.ctx, []byte(keys[i])) })
 		}
 		reading.Wait()
 		if err := cmp.Or(errs[from:]...); err != nil {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
@@ -113,7 +112,8 @@ func (x *v1) batch() error {
 			writes = append(writes, item)
 		}
 	}
-	ctx, cancel := context.WithTimeout(fanout.With(x.r.Context(), len(writes)+len(reads)), batchTimeout)
+	x.fanOut(len(items))
+	ctx, cancel := context.WithTimeout(x.r.Context(), batchTimeout)
 	defer cancel()
 	held := memory.NewHold(ctx)
 	if err := held.Set(len(writes) * batchWriteBytes); err != nil {
@@ -128,6 +128,16 @@ func (x *v1) batch() error {
 	held.Release()
 	_ = x.tellBatch(items) // fails only if the caller has gone
 	return nil
+}
+
+// fanOut tells the client that the rest of the request makes so many calls at the same time.
+func (x *v1) fanOut(calls int) {
+	x.c = x.c.ControlPlane().FanOut(calls)
+	if t, ok := x.store.(*client.Table); ok {
+		x.store = t.ControlPlane().FanOut(calls)
+	} else {
+		x.store = x.c
+	}
 }
 
 func (x *v1) writeItem(ctx context.Context, item *batchItem, ttl int64) {

@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/tagma-db/tagma/internal/base/failpoint"
-	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/pbft"
 )
@@ -23,9 +22,7 @@ func (s *Keyspace) send(ctx context.Context, calls ...*Call) error {
 	}
 	stalled := s.Router.stalls.total()
 	deadline, limit := s.Router.deadlines(ctx)
-	fanOut := fanout.Has(ctx)
 	for _, k := range calls {
-		k.FanOut = k.FanOut || fanOut
 		if k.MaxAge > 0 {
 			k.began = s.Router.instant()
 		}

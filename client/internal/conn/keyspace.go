@@ -69,7 +69,9 @@ type Call struct {
 	Query    bool // of a read: see session.Client.IndexLastQuery
 	Checked  bool // against the limits of the store
 
-	// FanOut says that the caller makes other calls beside this one; see package fanout.
+	// FanOut says that the caller makes other calls beside this one. After many answers, the batcher holds
+	// new calls back until about as many have arrived, because it expects the callers to return. One caller that has
+	// made them all would wait in vain, so it expects no return for such a call.
 	FanOut bool
 
 	// MaxAge, if positive, makes a get or a range a stale read; see session.Client.AllowStale.

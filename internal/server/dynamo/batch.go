@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -292,16 +291,15 @@ func (c *call) writeEach(ctx context.Context, writes []*batchWrite) error {
 		return err
 	}
 	var all sync.WaitGroup
-	writing := fanout.With(ctx, len(plain))
 	for _, w := range writes {
 		if w.tried {
-			all.Go(func() { w.ref, w.outcome, w.err = c.write(writing, w.write) })
+			all.Go(func() { w.ref, w.outcome, w.err = c.write(ctx, w.write, len(plain)) })
 		}
 	}
 	all.Wait()
 	// The writes may have taken the memory from each other. One by itself lets the client get on.
 	if w := writes[0]; len(writes) > 1 && !slices.ContainsFunc(writes, func(w *batchWrite) bool { return !apierr.LacksMemory(w.err) }) {
-		w.ref, w.outcome, w.err = c.write(ctx, w.write)
+		w.ref, w.outcome, w.err = c.write(ctx, w.write, 1)
 	}
 	return nil
 }

@@ -172,13 +172,14 @@ func (w *write) failedItem(o store.Outcome) attr.Map {
 	return nil
 }
 
-// write carries out a write by itself.
-func (c *call) write(ctx context.Context, w *write) (r store.Ref, o store.Outcome, _ error) {
+// write carries out a write by itself, as one of so many calls that the request makes at the same time.
+func (c *call) write(ctx context.Context, w *write, calls int) (r store.Ref, o store.Outcome, _ error) {
 	err := c.use(ctx, []string{w.table}, func(tables store.Tables) error {
 		change, err := w.change(tables)
 		if err != nil {
 			return err
 		}
+		change.Table = change.Table.FanOut(calls)
 		if o, err = c.store.Write(ctx, change); err != nil {
 			return err
 		}
@@ -232,7 +233,7 @@ func (c *call) writeItem(ctx context.Context, kind writeKind, in *itemInput) (ou
 		return out, apierr.Invalid("ReturnValues can only be ALL_OLD or NONE")
 	}
 	w.returns, w.answer = in.ReturnValues, memory.NewHold(ctx)
-	r, o, err := c.write(ctx, w)
+	r, o, err := c.write(ctx, w, 1)
 	if err != nil {
 		return out, err
 	}

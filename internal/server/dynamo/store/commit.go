@@ -202,7 +202,7 @@ func (c *commit) parts(writes bool, held *memory.Hold) ([]client.Part, error) {
 	}
 	parts, routes := make([]client.Part, 0, len(c.items)+len(c.guards)+1), routeSet{}
 	add := func(t *Table, op kv.Txn) {
-		parts = append(parts, t.rows.Part(op))
+		parts = append(parts, t.rowsFor(1).Part(op))
 		routes.add(t, op.Compares[0].Key)
 		for _, write := range op.Then {
 			switch write := write.(type) {

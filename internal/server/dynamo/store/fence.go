@@ -97,7 +97,7 @@ func (s *Store) renew(ctx context.Context, g *guard, end time.Time) error {
 	}
 	s.Pause(BeforeFence)
 	set := kv.Put{Key: g.fence.key, Value: []byte(g.table.Schema.Version)}
-	_, err := s.transact(ctx, g.table.rows.Part(kv.Txn{Compares: g.table.identical(), Then: []kv.Op{set}}))
+	_, err := s.transact(ctx, g.table.rowsFor(1).Part(kv.Txn{Compares: g.table.identical(), Then: []kv.Op{set}}))
 	if errors.Is(err, client.ErrNoSpace) || client.Unknown(err) { // deletes must work on a full disk, and the request itself has a known outcome
 		g.fence, err = nil, nil
 	}
@@ -106,7 +106,7 @@ func (s *Store) renew(ctx context.Context, g *guard, end time.Time) error {
 
 // adoptFence reads the guard's fence, and reports whether it names a schema that is known. The guard then has that schema.
 func (s *Store) adoptFence(ctx context.Context, g *guard) (bool, error) {
-	pair, _, err := g.table.rows.Get(ctx, g.fence.key)
+	pair, _, err := g.table.rowsFor(1).Get(ctx, g.fence.key)
 	if t := s.cached(g.table.stored); t != nil && t.rows.ID() == g.table.rows.ID() && t.Schema.Version == string(pair.Value) {
 		g.table = t
 	}

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -93,14 +92,14 @@ func readWave(ctx context.Context, refs []Ref, maxAge time.Duration, held *memor
 		return nil, err
 	}
 	defer leave()
-	ctx, abandon := context.WithCancel(fanout.With(ctx, len(refs)))
+	ctx, abandon := context.WithCancel(ctx)
 	defer abandon()
 	wave := make([]fetched, len(refs))
 	var mu sync.Mutex // guards held, arrived and refusal
 	var arrived int
 	var refusal error
 	_ = each(len(refs), len(refs), func(i int) error { // each row has its own error
-		pair, at, err := refs[i].Table.rows.ControlPlane().GetSince(ctx, refs[i].Row, maxAge)
+		pair, at, err := refs[i].Table.rowsFor(len(refs)).ControlPlane().GetSince(ctx, refs[i].Row, maxAge)
 		mu.Lock()
 		defer mu.Unlock()
 		if err == nil {

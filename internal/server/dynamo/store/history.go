@@ -88,7 +88,7 @@ func (t *Table) Roots() int { return t.rows.Layout().Shards }
 // ReadFirstLeaf sends a read to the shard that now holds the first keys of a place, and returns where that is.
 // If a restore has undone splits, or the table never had them, it is an ancestor of the place. The root must exist.
 func (t *Table) ReadFirstLeaf(ctx context.Context, p shard.Place, op kv.Op) (shard.Place, kv.Result, error) {
-	return t.rows.ControlPlane().ReadAt(ctx, shard.Point{Root: p.Root, Bits: p.Prefix}, op)
+	return t.rowsFor(1).ControlPlane().ReadAt(ctx, shard.Point{Root: p.Root, Bits: p.Prefix}, op)
 }
 
 // ReadChanges is ReadFirstLeaf for a page of changes. It sets held to the memory of the reply.

@@ -23,7 +23,23 @@ type Table struct {
 	value     []byte    // of that row
 	firstSeen time.Time // when this Store first read this version of the schema
 	asked     time.Time // when the read of the schema began
+	fanOut    int       // see FanOut
 	*handle
+}
+
+// FanOut returns the table for so many writes or reads of leaves that one request makes at the same time.
+func (t *Table) FanOut(calls int) *Table {
+	if calls <= 1 {
+		return t
+	}
+	marked := *t
+	marked.fanOut = calls
+	return &marked
+}
+
+// rowsFor returns the rows for so many concurrent calls, or for those of FanOut if they are more.
+func (t *Table) rowsFor(calls int) *client.Table {
+	return t.rows.ControlPlane().FanOut(max(calls, t.fanOut))
 }
 
 // handle is what stays the same for as long as a table exists.

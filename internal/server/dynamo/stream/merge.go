@@ -62,7 +62,7 @@ func (s *Stream) oldest(ctx context.Context, x span, from kv.Position) (_ kv.Pos
 	for walk := (leafWalk{[]shard.Place{x.place}}); len(walk.subtrees) > 0 && from.Revision <= x.last; {
 		wave := walk.next()
 		leaves, results := make([]shard.Place, len(wave)), make([]kv.Result, len(wave))
-		err := together(ctx, len(wave), func(ctx context.Context, i int) (err error) {
+		err := s.together(len(wave), func(s *Stream, i int) (err error) {
 			leaves[i], results[i], err = s.readFirstLeaf(ctx, wave[i], kv.ChangeLog{Keys: schema.Items, From: from})
 			if errors.Is(err, kv.CodeCompacted) {
 				return nil
@@ -118,7 +118,7 @@ func (s *Stream) readWave(ctx context.Context, x span, from kv.Position, walk *l
 		held[i] = memory.NewHold(ctx)
 		defer held[i].Release()
 	}
-	err := together(ctx, len(wave), func(ctx context.Context, i int) (err error) {
+	err := s.together(len(wave), func(s *Stream, i int) (err error) {
 		leaves[i], results[i], err = s.readChanges(ctx, wave[i], op, &held[i])
 		if errors.Is(err, kv.CodeCompacted) {
 			return s.explainCompaction(ctx, leaves[i])

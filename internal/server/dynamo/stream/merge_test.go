@@ -71,7 +71,7 @@ func (m *rootHistory) open(t *testing.T) (*Stream, span) {
 	changes := func(ctx context.Context, p shard.Place, op kv.ChangeLog, _ *memory.Hold) (shard.Place, kv.Result, error) {
 		return m.read(ctx, p, op)
 	}
-	s := &Stream{Stream: someStream, Schema: &schema.Table{}, tree: tree{1, m.read, changes, func() { m.losses.Add(1) }}}
+	s := &Stream{Stream: someStream, Schema: &schema.Table{}, tree: tree{1, m.read, changes, func() { m.losses.Add(1) }, nil}}
 	root, err := s.find(t.Context(), shardID(someStream, shard.Place{}))
 	if err != nil {
 		t.Fatal(err)

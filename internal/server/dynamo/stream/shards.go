@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -193,7 +192,7 @@ func (s *Stream) list(ctx context.Context, entries []entry, limit int, wanted fu
 			return shards, len(first) > limit, nil
 		}
 		expanded := make([][]entry, len(first))
-		err := together(ctx, len(first), func(ctx context.Context, i int) (err error) {
+		err := s.together(len(first), func(s *Stream, i int) (err error) {
 			if expanded[i] = first[i : i+1]; first[i].shard == nil {
 				expanded[i], err = s.expand(ctx, first[i].place)
 			}
@@ -226,15 +225,19 @@ func (s *Stream) find(ctx context.Context, id string) (span, error) {
 }
 
 // together calls do concurrently for the numbers below n, and returns the first error by number.
-func together(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
+// It passes the stream through which to read.
+func (s *Stream) together(n int, do func(s *Stream, i int) error) error {
 	if n == 1 {
-		return do(ctx, 0)
+		return do(s, 0)
 	}
-	ctx = fanout.With(ctx, n)
+	marked := *s
+	if s.fanOut != nil {
+		marked.tree = s.fanOut(n)
+	}
 	errs := make([]error, n)
 	var running sync.WaitGroup
 	for i := range n {
-		running.Go(func() { errs[i] = do(ctx, i) })
+		running.Go(func() { errs[i] = do(&marked, i) })
 	}
 	running.Wait()
 	return cmp.Or(errs...)

@@ -30,6 +30,12 @@ type tree struct {
 	readFirstLeaf func(context.Context, shard.Place, kv.Op) (shard.Place, kv.Result, error)
 	readChanges   func(context.Context, shard.Place, kv.ChangeLog, *memory.Hold) (shard.Place, kv.Result, error)
 	noteLoss      func()
+	fanOut        func(calls int) tree // the same for so many concurrent reads; nil if that makes no difference
+}
+
+func treeOf(tables *store.Store, t *store.Table) tree {
+	return tree{t.Roots(), t.ReadFirstLeaf, t.ReadChanges, func() { tables.NoteLoss(t) },
+		func(calls int) tree { return treeOf(tables, t.FanOut(calls)) }}
 }
 
 func errNoStream(name Name) error {
@@ -72,7 +78,7 @@ func open(ctx context.Context, tables *store.Store, lookUp func(context.Context,
 		stored := &t.Schema.Streams[i]
 		if stored.State != schema.StreamExpired && NameOf(t.Schema, stored) == name {
 			s := &Stream{Stream: stored, Name: name, Schema: t.Schema, table: t}
-			s.tree = tree{t.Roots(), t.ReadFirstLeaf, t.ReadChanges, func() { tables.NoteLoss(t) }}
+			s.tree = treeOf(tables, t)
 			return s, s.readCuts(ctx)
 		}
 	}
