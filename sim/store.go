@@ -17,7 +17,7 @@ type store struct {
 }
 
 // Backend implements rowstore.Provider, so that real rows come with real tree files.
-func (s store) Backend(_ rowstore.Store, minSegment int) rowstore.Released {
+func (s store) Backend(_ rowstore.Store, minSegment int) rowstore.Backend {
 	if p, ok := s.Store.(rowstore.Provider); ok {
 		return p.Backend(s.Store, minSegment)
 	}

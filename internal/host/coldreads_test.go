@@ -16,14 +16,9 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-type nativeBackend interface {
-	rowstore.Backend
-	rowstore.Released
-}
-
 // coldBackend notes how many lookups each ReadAhead has.
 type coldBackend struct {
-	nativeBackend
+	rowstore.Backend
 	slow  bool
 	ahead []int
 }
@@ -42,8 +37,8 @@ type coldStore struct {
 	disk *coldBackend
 }
 
-func (s coldStore) Backend(_ rowstore.Store, minSegment int) rowstore.Released {
-	s.disk.nativeBackend = s.PebbleRows.Backend(s.PebbleRows, minSegment).(nativeBackend)
+func (s coldStore) Backend(_ rowstore.Store, minSegment int) rowstore.Backend {
+	s.disk.Backend = s.PebbleRows.Backend(s.PebbleRows, minSegment)
 	return s.disk
 }
 

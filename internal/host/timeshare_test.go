@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/internal/state/storage"
 )
 
@@ -89,7 +90,7 @@ func TestMemberGetsOnlyAFewCopiesQuickly(t *testing.T) {
 	}
 	h := newMember(t).host
 	h.state.Rows, err = engine.Open(engine.Options{Store: rows})
-	_, appendErr := rows.Backend(rows, 0).Append(make([]byte, 1<<20), false)
+	_, appendErr := rows.Backend(rows, 0).AppendCached(rowstore.Leaves, make([]byte, 1<<20), nil)
 	if err := cmp.Or(err, appendErr); err != nil {
 		t.Fatal(err)
 	}

@@ -61,7 +61,3 @@ var topicFeatures = [topicEnd]protocol.Feature{
 	TopicRotation:     protocol.Convictions,
 	TopicRollback:     protocol.Rollbacks,
 }
-
-// Since returns the first protocol version that has the operation. Released programs can call it
-// through exported types.
-func (x *HoldParts) Since() int { return x.Feature().Since() }

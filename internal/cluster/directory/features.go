@@ -34,7 +34,3 @@ func (x *Rebuild) Feature() protocol.Feature {
 	}
 	return protocol.Directory
 }
-
-// Since returns the first protocol version that has the command. Released programs can call it
-// through exported types.
-func (u *Upgrade) Since() int { return u.Feature().Since() }

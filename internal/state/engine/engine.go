@@ -118,7 +118,7 @@ func Open(o Options) (*Engine, error) {
 	}
 	minSegment := max(o.BufferBytes/32, 1<<10)
 	if p, ok := o.Store.(rowstore.Provider); ok && e.native {
-		e.backend, _ = p.Backend(o.Store, minSegment).(rowstore.Backend)
+		e.backend = p.Backend(o.Store, minSegment)
 	}
 	if e.backend == nil {
 		if exists && e.native {

@@ -11,7 +11,7 @@ func OpenStored(store rowstore.Store, group uint64) (s Stored) {
 		s.trees = saved
 	}
 	if p, ok := store.(rowstore.Provider); ok && native {
-		s.backend, _ = p.Backend(store, 0).(rowstore.Backend)
+		s.backend = p.Backend(store, 0)
 	}
 	if s.backend == nil {
 		s.backend = rowstore.Emulate(store, groupKey(spaceNodes, group), 0)

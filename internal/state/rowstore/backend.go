@@ -71,25 +71,34 @@ func SegmentLimit(total int64, least int) uint32 {
 
 // Nodes stores the nodes of trees. One goroutine at a time appends; any may read.
 type Nodes interface {
-	nodeReader
-	// AppendCached stores a copy of raw. Unless cached is nil, the cache may keep that in the
-	// node's place. It begins with raw, and is not modified afterwards.
-	AppendCached(to Stream, raw, cached []byte) (Address, error)
-}
-
-type nodeReader interface {
 	// Read returns a verified node, which must not be modified. It may use and grow
 	// scratch; if scratch is nil, it goes through the cache, and may return what AppendCached was given as cached.
 	Read(a Address, scratch *[]byte) ([]byte, error)
 	// Evict removes nodes from the cache.
 	Evict(nodes []Address)
+	// AppendCached stores a copy of raw. Unless cached is nil, the cache may keep that in the
+	// node's place. It begins with raw, and is not modified afterwards.
+	AppendCached(to Stream, raw, cached []byte) (Address, error)
 }
 
 // Backend is the durable part of one replica's state. Peek, Fail, Segments and the
 // methods of Nodes may run on any goroutine.
 type Backend interface {
-	backendBase
 	Nodes
+	Compactor
+	// Segments lists the segments in ascending order.
+	Segments() []Segment
+	// Peek returns a committed row. The value stays valid.
+	Peek(key []byte) (value []byte, ok bool)
+	// NewReader returns a reader of the rows committed so far, and perhaps of later ones.
+	NewReader() Reader
+	Snapshot() machine.Snapshot
+	// NewBatch starts a batch of roughly size bytes.
+	NewBatch(size int) Batch
+	// Fail stops the backend: it commits nothing afterwards.
+	Fail(err error)
+	// Err returns the first failure.
+	Err() error
 	// NewSortedBatch is NewBatch for a caller that calls SetApplied first, writes strictly
 	// ascending keys, and can wait for the disk. A large one then needs no memory.
 	NewSortedBatch(size int) SortedBatch
@@ -114,32 +123,6 @@ type Bounded interface {
 type Retainer interface {
 	// RetainableBytes returns the size of the rows on disk, or 0 if the disk is short of room.
 	RetainableBytes() int64
-}
-
-// Released is a Backend as package storage exports it. Its methods are part of the released
-// API and must not change; new ones go into Backend.
-type Released interface {
-	backendBase
-	// Append stores a copy of raw, and keeps it in the cache if asked to.
-	Append(raw []byte, cache bool) (Address, error)
-}
-
-type backendBase interface {
-	nodeReader
-	Compactor
-	// Segments lists the segments in ascending order.
-	Segments() []Segment
-	// Peek returns a committed row. The value stays valid.
-	Peek(key []byte) (value []byte, ok bool)
-	// NewReader returns a reader of the rows committed so far, and perhaps of later ones.
-	NewReader() Reader
-	Snapshot() machine.Snapshot
-	// NewBatch starts a batch of roughly size bytes.
-	NewBatch(size int) Batch
-	// Fail stops the backend: it commits nothing afterwards.
-	Fail(err error)
-	// Err returns the first failure.
-	Err() error
 }
 
 // Reader looks up rows, fastest in ascending order. A value is valid until the next call.
@@ -179,8 +162,8 @@ type Store interface {
 type Provider interface {
 	// Backend returns nil unless outer is the provider itself. A type that embeds a
 	// provider inherits this method, and its own methods must not be bypassed.
-	// Any other result also implements Backend. A minSegment of 0 changes nothing.
-	Backend(outer Store, minSegment int) Released
+	// A minSegment of 0 changes nothing.
+	Backend(outer Store, minSegment int) Backend
 }
 
 // Upkeep is what a node does for a *storage.PebbleRows apart from its engine, on any goroutine.

@@ -11,9 +11,8 @@ import (
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
-// Backend is how package host reaches the store's tree files and writes to it in the
-// background. It is of no use to other callers.
-func (r *PebbleRows) Backend(outer rowstore.Store, minSegment int) rowstore.Released {
+// Backend implements rowstore.Provider.
+func (r *PebbleRows) Backend(outer rowstore.Store, minSegment int) rowstore.Backend {
 	if same, _ := outer.(*PebbleRows); same != r {
 		return nil
 	}

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
 // One call of Scrub cannot be interrupted, so it must not read all tree files that are left
@@ -14,7 +16,7 @@ func TestScrubPacesTreeFiles(t *testing.T) {
 	must(t, err)
 	b := r.Backend(r, 1).(backend)
 	addFile := func() {
-		_, err := b.Append(make([]byte, finishBytes), false)
+		_, err := b.AppendCached(rowstore.Leaves, make([]byte, finishBytes), nil)
 		batch := b.NewBatch(0)
 		batch.Set([]byte("row"), nil)
 		batch.SetApplied(1, nil)
@@ -37,7 +39,7 @@ func TestScrubFilesFindsDamagedTreeFile(t *testing.T) {
 	r, err := OpenPebble(Disk(), t.TempDir(), small)
 	must(t, err)
 	b := r.Backend(r, 1).(backend)
-	_, err = b.Append(make([]byte, 64<<10), false)
+	_, err = b.AppendCached(rowstore.Leaves, make([]byte, 64<<10), nil)
 	must(t, err)
 	batch := b.NewSortedBatch(1 << 20)
 	batch.SetApplied(1, nil)
@@ -56,7 +58,7 @@ func TestScrubFilesResumesAfterEachStep(t *testing.T) {
 	disk := vfs.NewMem()
 	b := tableSet{files, size >> 10}.create(t, disk)
 	for range files {
-		_, err := b.Append(make([]byte, size), false)
+		_, err := b.AppendCached(rowstore.Leaves, make([]byte, size), nil)
 		must(t, err)
 	}
 	batch := b.NewSortedBatch(1 << 30)
@@ -84,7 +86,7 @@ func TestScrubFilesEndsOnlyAfterTheLastTreeFile(t *testing.T) {
 	must(t, err)
 	b := r.Backend(r, 1).(backend)
 	for range files {
-		_, err := b.Append(make([]byte, finishBytes), false)
+		_, err := b.AppendCached(rowstore.Leaves, make([]byte, finishBytes), nil)
 		must(t, err)
 	}
 	batch := b.NewBatch(0)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
 // underFileLimit repeats the test in a process of its own with a lower limit, and reports whether this is that process.
@@ -48,7 +49,7 @@ func TestStoresHaveMoreTablesThanDescriptors(t *testing.T) {
 			}
 		}
 		for range treeFiles {
-			_, err := r.trees.Append([]byte("a segment of its own"), false)
+			_, err := r.trees.AppendCached(rowstore.Leaves, []byte("a segment of its own"), nil)
 			must(t, err)
 		}
 		if reserved := before - fdlimit.Process.Unreserved(); reserved != storeFiles {

@@ -13,7 +13,7 @@ import (
 // appendNodes appends until the store has so many tree files.
 func appendNodes(t *testing.T, r *PebbleRows, files int) (nodes []rowstore.Address) {
 	for len(r.trees.files()) < files {
-		a, err := r.trees.Append(fmt.Append(nil, "node ", len(nodes)), false)
+		a, err := r.trees.AppendCached(rowstore.Leaves, fmt.Append(nil, "node ", len(nodes)), nil)
 		must(t, err)
 		nodes = append(nodes, a)
 	}

@@ -137,7 +137,7 @@ func TestIngestionBehindTheMemTable(t *testing.T) {
 		must(t, err)
 		b := r.Backend(r, 1).(backend)
 		save := func(seq uint64, drop ...uint32) {
-			_, err := b.Append([]byte("node"), false)
+			_, err := b.AppendCached(rowstore.Leaves, []byte("node"), nil)
 			r.check(err)
 			batch := b.NewSortedBatch(1 << 20)
 			batch.SetApplied(seq, drop)

@@ -47,7 +47,7 @@ func layeredStore(t testing.TB) (fsys *CrashFS, rows map[string]string, nodes []
 				batch.Delete([]byte(key))
 			}
 		}
-		a, err := b.Append(bytes.Repeat([]byte{1}, BlockSize), false)
+		a, err := b.AppendCached(rowstore.Leaves, bytes.Repeat([]byte{1}, BlockSize), nil)
 		r.check(err)
 		nodes = append(nodes, a)
 		batch.SetApplied(uint64(step+1), nil)

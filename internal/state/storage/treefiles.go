@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -134,14 +133,6 @@ func (t *treeFiles) open(table []byte) error {
 		}
 	}
 	return err
-}
-
-// Append implements rowstore.Released.
-func (t *treeFiles) Append(raw []byte, cache bool) (rowstore.Address, error) {
-	if cache {
-		return t.AppendCached(rowstore.InnerNodes, raw, bytes.Clone(raw))
-	}
-	return t.AppendCached(rowstore.Leaves, raw, nil)
 }
 
 // AppendCached implements rowstore.Nodes.

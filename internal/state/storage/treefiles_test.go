@@ -11,7 +11,7 @@ import (
 func TestNodesOfEveryStreamSurviveAPowerLoss(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	b := openBackend(t, disk)
-	_, err := b.Append(make([]byte, 1<<20), false) // a small store has only one stream
+	_, err := b.AppendCached(rowstore.Leaves, make([]byte, 1<<20), nil) // a small store has only one stream
 	must(t, err)
 	nodes := map[uint32]rowstore.Address{}
 	for stream := range rowstore.Streams {

@@ -151,17 +151,12 @@ type seededStore struct {
 }
 
 // Backend implements rowstore.Provider.
-func (s seededStore) Backend(_ rowstore.Store, minSegment int) rowstore.Released {
-	return seededBackend{s.PebbleRows.Backend(s.PebbleRows, minSegment).(storeBackend), s.cached}
-}
-
-type storeBackend interface {
-	rowstore.Backend
-	rowstore.Released
+func (s seededStore) Backend(_ rowstore.Store, minSegment int) rowstore.Backend {
+	return seededBackend{s.PebbleRows.Backend(s.PebbleRows, minSegment), s.cached}
 }
 
 type seededBackend struct {
-	storeBackend
+	rowstore.Backend
 	cached *treeFile
 }
 
@@ -170,7 +165,7 @@ func (b seededBackend) Read(a rowstore.Address, scratch *[]byte) ([]byte, error)
 	if a.Segment >= cachedSegment {
 		return b.cached.read(a, scratch)
 	}
-	return b.storeBackend.Read(a, scratch)
+	return b.Backend.Read(a, scratch)
 }
 
 // Segments lists none, so that the engine's cleaner leaves the previous trees alone.
