@@ -81,7 +81,7 @@ package gateway
 // The files, by subject:
 //
 //   - Starting and listening: gateway.go, set.go, process.go, serve.go, splitter.go.
-//   - etcd's services: kv.go, lease.go, locks.go, auth.go, cluster.go, maintenance.go, snapshot.go. They share
+//   - etcd's services: kv.go, lease.go, locks.go, auth.go, cluster.go, maintenance.go. They share
 //     convert.go and errors.go.
 //   - Ranges and compaction: longrange.go, counts.go, equalreads.go, serializable.go, compaction.go, forget.go.
 //   - Watches: watch*.go, eventlog.go, coverage.go, shardfeeds.go.

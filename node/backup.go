@@ -23,7 +23,7 @@ type BackupOptions = backups.Options
 var ErrBackupInaccessible = stored.ErrInaccessible
 
 // IsBackupURL reports whether a backup's location is a URL, or a mistyped one such as s3:/bucket,
-// which is then refused. Except for [Backup], whatever takes the
+// which is then refused. Whatever takes the
 // directory of a backup or a series also takes s3://BUCKET/PREFIX, if the program imports package node/s3.
 // The working copies of such a backup, and of an encrypted one, are kept in [os.TempDir].
 func IsBackupURL(location string) bool { return stored.IsURL(location) }
@@ -73,14 +73,10 @@ func IsBackupSeries(dir string) bool { return backups.IsSeries(dir) }
 //	Encrypted           bool
 type ListedBackup = backups.Listed
 
-// ListBackups describes the backups of a series, oldest first. It looks at the size of every
+// ListBackupsContext describes the backups of a series, oldest first. It looks at the size of every
 // file, and reads those that were found corrupt before. With checksums it reads all, and notes their
 // damage in the series for the next backup and prune. It verifies no certificate; [Restore] does.
-func ListBackups(dir string, checksums bool) ([]ListedBackup, error) {
-	return ListBackupsContext(context.Background(), dir, checksums)
-}
-
-// ListBackupsContext is [ListBackups], but stops when ctx ends. It does not read the data of
+// It stops when ctx ends. It does not read the data of
 // the backups named in verified, for which the caller has just run [Restore].
 func ListBackupsContext(ctx context.Context, dir string, checksums bool, verified ...string) ([]ListedBackup, error) {
 	return backups.List(ctx, dir, checksums, verified...)
@@ -99,7 +95,7 @@ type BackupContents = workcopy.Contents
 //	Bytes    int64  // of keys and values, with their history
 type BackupDataset = workcopy.Dataset
 
-// Retention selects the backups that [PruneBackups] deletes. The zero value selects none.
+// Retention selects the backups that [PruneBackupsContext] deletes. The zero value selects none.
 // The fields are:
 //
 //	Keep      int       // the newest so many stay
@@ -108,7 +104,7 @@ type BackupDataset = workcopy.Dataset
 //	Damaged   bool      // so do those that are known to be damaged
 type Retention = stored.Retention
 
-// Pruned is the result of [PruneBackups]. The fields are:
+// Pruned is the result of [PruneBackupsContext]. The fields are:
 //
 //	Deleted []string  // names of backups, oldest first
 //	Spared  []string  // backups that stay only because newer ones lack the target of an unfinished restore
@@ -118,16 +114,12 @@ type Retention = stored.Retention
 //	Retained int64 // replaces Freed in a versioned bucket, which keeps what is deleted as noncurrent versions
 type Pruned = stored.Pruned
 
-// PruneBackups deletes backups of a series, and every file that no remaining backup needs. It
+// PruneBackupsContext deletes backups of a series, and every file that no remaining backup needs. It
 // deletes nothing while a backup is being added, if none would remain, if one is known to be damaged and
 // neither Delete nor Damaged selects it, or if a backup that goes may be intact while all newer ones that remain are corrupt.
 // Keep and KeepDaily are refused while the series has a backup of an unrelated cluster. After a restore,
 // they leave the old cluster's newest backups for 32 days.
-func PruneBackups(dir string, r Retention, dryRun bool) (Pruned, error) {
-	return PruneBackupsContext(context.Background(), dir, r, dryRun)
-}
-
-// PruneBackupsContext is [PruneBackups], but stops when ctx ends. The next prune deletes what is left.
+// It stops when ctx ends. The next prune deletes what is left.
 func PruneBackupsContext(ctx context.Context, dir string, r Retention, dryRun bool) (Pruned, error) {
 	return backups.Prune(ctx, dir, r, dryRun)
 }

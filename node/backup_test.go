@@ -43,13 +43,13 @@ func TestBackup(t *testing.T) {
 	for i := range 300 { // past two checkpoints
 		s.do(kv.Put{Key: []byte{byte(i)}, Value: make([]byte, i)})
 	}
-	to := t.TempDir()
-	if _, err := Backup(c.dirs[2], to); err == nil || !strings.Contains(err.Error(), "stop this node") {
+	to := filepath.Join(t.TempDir(), "backup")
+	if _, err := WriteBackup(nil, c.dirs[2], to); err == nil || !strings.Contains(err.Error(), "stop this node") {
 		t.Fatalf("a backup of a node that runs: %v", err)
 	}
 	c.until(2, "past a checkpoint", func(r message.Report, _ host.TransferStats) bool { return r.Stable >= 256 })
 	c.stop(2)
-	if _, err := Backup(c.dirs[2], to); err != nil {
+	if _, err := WriteBackup(nil, c.dirs[2], to); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(to, dirLog)); !os.IsNotExist(err) {

@@ -303,8 +303,8 @@ func TestReturnAmongStrangers(t *testing.T) {
 	c.start(1)
 	c.settled(1, 0)
 	c.stop(1)
-	backup := t.TempDir()
-	if _, err := Backup(c.dirs[1], backup); err != nil {
+	backup := filepath.Join(t.TempDir(), "backup")
+	if _, err := WriteBackup(nil, c.dirs[1], backup); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := OpenBackup(backup, t.TempDir()); err != nil {

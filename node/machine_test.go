@@ -139,8 +139,8 @@ func TestChangedMachineIsRefusedAndRenamedOneIsNot(t *testing.T) {
 	c.refusesMachine(appender{"!"}, crashed)
 
 	// The calls that take no machine work as long as there is nothing to replay.
-	backup := t.TempDir()
-	_, err := Backup(c.dirs[0], backup)
+	backup := filepath.Join(t.TempDir(), "backup")
+	_, err := WriteBackup(nil, c.dirs[0], backup)
 	c.check(err)
 	if _, err := Salvage(t.TempDir(), []string{crashed}); !errors.Is(err, ErrWrongMachine) {
 		t.Errorf("Salvage: %v", err)

@@ -239,14 +239,6 @@ func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r Gr
 	return recovery.RecoverGroup(ctx, m, o, r)
 }
 
-// Backup writes a backup into the folder to, which is there and empty, from the folder of a node
-// that is stopped. It changes nothing there. One node is enough: what a quorum did not
-// certify is left out, so that a faulty one cannot lie in it.
-// It can replay only the key-value machine's log; WriteBackup takes any machine.
-func Backup(dir, to string) (*Salvaged, error) {
-	return backups.Fill(context.Background(), recovery.StoppedNode(nil, dir), to)
-}
-
 // OpenBackup verifies a backup, all of it, and changes nothing there: it works on a copy in
 // the folder work, which must outlive the result.
 func OpenBackup(dir, work string) (*Salvaged, error) {

@@ -31,10 +31,6 @@ func (w *World) run() Result {
 	return w.end()
 }
 
-// Crash makes one run in which nobody is Byzantine and disks lose power, one
-// or all at a time: every acknowledged write must survive.
-func Crash(seed uint64) Result { return Run(seed, Options{Crash: true}) }
-
 // begin starts everything.
 func (w *World) begin() {
 	w.startClocks()

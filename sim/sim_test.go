@@ -77,7 +77,7 @@ func TestCrashes(t *testing.T) {
 	testenv.FullTier(t)
 	crashes, runs := 0, max(10, int(testenv.Runs(40)))
 	for seed := range runs {
-		r := Crash(uint64(seed) + 1)
+		r := Run(uint64(seed)+1, Options{Crash: true})
 		must(t, r)
 		crashes += r.Crashes
 	}

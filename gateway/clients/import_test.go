@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -187,9 +188,9 @@ func TestImportOfEndedLeases(t *testing.T) {
 	}()
 	for ended := false; !ended; {
 		file := filepath.Join(t.TempDir(), "db")
-		_, err := gateway.WriteSnapshot(ctx, c, file)
+		_, err := etcdmigrate.WriteSnapshot(ctx, c, file)
 		check(t, err)
-		s, err := gateway.OpenSnapshot(file)
+		s, err := etcdmigrate.OpenSnapshot(file)
 		check(t, err)
 		check(t, s.Events(func(e kv.Event) error {
 			if s.Leases[e.KV.Lease] == 0 {

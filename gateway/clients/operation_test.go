@@ -28,6 +28,7 @@ import (
 	"github.com/tagma-db/tagma/gateway"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -356,7 +357,7 @@ func (o *operation) exportsBesideCompaction() {
 	check(o.T, err)
 	data, err := io.ReadAll(snapshot.Snapshot)
 	check(o.T, errors.Join(err, os.WriteFile(file, data, 0o600)))
-	s, err := gateway.OpenSnapshot(file)
+	s, err := etcdmigrate.OpenSnapshot(file)
 	check(o.T, err)
 	mods := map[string]int64{}
 	check(o.T, errors.Join(s.Events(func(e kv.Event) error { mods[string(e.KV.Key)] = e.KV.Mod; return nil }), s.Close()))

@@ -2,9 +2,6 @@
 // joined with its log, its rows, its machine, its clients' sessions and an
 // outbox. The simulator and the node drive the same Host.
 //
-// It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// service, machine and sim.
-//
 // It is not a process: it has no goroutine, clock, socket or lock. Whoever
 // drives it opens a round with Begin, hands in what arrived, closes it with
 // End, syncs the log when NeedsSync says so, and reports that with Synced.

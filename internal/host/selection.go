@@ -57,8 +57,3 @@ func (s *stateSync) beginSelection(t *transfer) {
 	t.searched = false
 	t.into.SearchExcept(func(row *engine.Entry) bool { return !s.selection.Wants(row) && exec.IsBulk(row.Key) }, skip)
 }
-
-// CheckSparse is Check for a copy that was made with a Selection.
-func (r *Remains) CheckSparse() error {
-	return r.state.Rows.VerifyExcept(func(row *engine.Entry) bool { return exec.IsBulk(row.Key) })
-}

@@ -138,20 +138,6 @@ func (r *Replica) Paid(from int, m *message.Message, signatures int) {
 	r.admission.viewChangeChecked(from, signatures, fetchedFor)
 }
 
-// Room says what would become of a request from its client.
-type Room uint8
-
-// Rooms.
-const (
-	RoomFree = Room(VerdictAccept)    // it would be held, or is a body that is wanted
-	RoomHeld = Room(VerdictDuplicate) // it is held, or another with its number
-	RoomFull = Room(VerdictThrottled) // it would be answered "busy"
-)
-
-// Room reports whether a request from its client can be held. It reads no row and
-// checks no signature. AdmitMessage includes this step.
-func (r *Replica) Room(q *message.Request) Room { return Room(r.screenRequest(q)) }
-
 // allowed reports whether a peer's verdict lets it be served. If not, the host is told.
 func (r *Replica) allowed(v Verdict, peer int, of message.Kind) bool {
 	if v != VerdictAccept {

@@ -176,7 +176,7 @@ func TestSlowPrimaryHidesBehindItsQueue(t *testing.T) {
 				}
 				for id := range l.all {
 					l.after(2, func() {
-						if id == 0 || l.all[id].Room(q) == RoomFree {
+						if id == 0 || l.all[id].screenRequest(q) == VerdictAccept {
 							l.step(id, Received{FromClient, message.Verified{Message: message.New(q.Frame(), q)}})
 						}
 					})
@@ -231,7 +231,7 @@ func TestCrowdedClientDeposesNobody(t *testing.T) {
 					made[number] = q
 				}
 				for id, r := range g.all {
-					if split && (number%2 == 0) != (id == g.cfg.Primary(g.all[1].view)) || r.Room(q) != RoomFree {
+					if split && (number%2 == 0) != (id == g.cfg.Primary(g.all[1].view)) || r.screenRequest(q) != VerdictAccept {
 						continue
 					}
 					g.step(id, Received{FromClient, message.Verified{Message: message.New(q.Frame(), q)}})

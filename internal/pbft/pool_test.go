@@ -26,22 +26,22 @@ func TestRoom(t *testing.T) {
 	r.Step(Clock{1, 1}, &e)
 	for number := range uint64(2) {
 		q := w.request(number+1, 1)
-		if got := r.Room(q); got != RoomFree {
+		if got := r.screenRequest(q); got != VerdictAccept {
 			t.Fatalf("request %d: %v", number+1, got)
 		}
 		r.Step(Received{FromClient, w.msg(t, q.Frame())}, &e)
-		if got := r.Room(q); got != RoomHeld {
+		if got := r.screenRequest(q); got != VerdictDuplicate {
 			t.Fatalf("request %d, again: %v", number+1, got)
 		}
 	}
 	body := w.request(3, 1)
-	if got := r.Room(body); got != RoomFull {
+	if got := r.screenRequest(body); got != VerdictThrottled {
 		t.Fatalf("one too many: %v", got)
 	}
 	bf := w.plain(message.KindBatch, wire.NoAuthor, message.Encode(&message.Batch{Time: 1, Requests: []wire.Digest{body.Frame().Digest()}}))
 	r.Step(Received{0, w.msg(t, bf)}, &e)
 	r.Step(Received{0, w.msg(t, w.signed(message.KindPrePrepare, 0, message.Encode(message.Vote{Seq: 1, Digest: bf.Digest()})))}, &e)
-	if got := r.Room(body); got != RoomFree {
+	if got := r.screenRequest(body); got != VerdictAccept {
 		t.Fatalf("a body that is waited for: %v", got)
 	}
 }
@@ -63,7 +63,7 @@ func TestReplicaHasAPlace(t *testing.T) {
 	guest, other := w.request(3, 1), w.request(4, 1)
 	r.Step(Received{2, w.msg(t, guest.Frame())}, &e)
 	r.Step(Received{2, w.msg(t, other.Frame())}, &e)
-	if one, two := r.Room(guest), r.Room(other); one != RoomHeld || two != RoomFull {
+	if one, two := r.screenRequest(guest), r.screenRequest(other); one != VerdictDuplicate || two != VerdictThrottled {
 		t.Errorf("I9: beyond the room one is %v and one more %v", one, two)
 	}
 	if next := r.pool.pick(1, 1<<20, turn{}, func(*entry) bool { return true }); next[0].request.Number != 3 {

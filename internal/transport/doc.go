@@ -3,9 +3,6 @@
 // connection it is a 4-byte big-endian length and its bytes, inside TLS 1.3. If
 // both ends support it, an offered frame above 16 KiB travels in pieces instead.
 //
-// It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// service, machine and sim.
-//
 // It is not a protocol: it never looks into a frame, resends nothing,
 // acknowledges nothing and sends nothing of its own after the greeting. A link
 // keeps the order of the frames of one connection and loses frames only when

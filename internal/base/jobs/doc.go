@@ -4,5 +4,5 @@
 // its steps in turn, and within each step gives one group to each job. The number of jobs is that of the host's cores,
 // unless its memory or its temporary space allows fewer. An operator's number replaces all three limits.
 //
-// The number travels in the context, because the released options of package node cannot gain a field.
+// The number travels in the context, as a deadline does: it limits every step of a command, and a step may lower it for those within.
 package jobs

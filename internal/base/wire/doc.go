@@ -1,9 +1,6 @@
 // Package wire is Tagma's one byte form: a strict canonical encoding and the
 // Frame that is signed, hashed, sent, logged and put into certificates.
 //
-// It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// service, machine and sim.
-//
 // It is not a protocol: it knows no message. Everything above it encodes with
 // Writer and decodes with Reader. The one rule: a value has exactly one
 // encoding, and decoding refuses every other byte string (big-endian fixed

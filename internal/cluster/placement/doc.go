@@ -3,9 +3,6 @@
 // an operator, or a member that rotates its own key, has signed. From version 2 on, the
 // cluster directory (internal/cluster/directory) assigns members and keyspaces to groups.
 //
-// It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// service, machine and sim.
-//
 // It decides and encodes; it sends, stores and certifies nothing. Package host
 // executes changes, package client follows them, operators' tools sign them.
 //

@@ -50,9 +50,5 @@ func (m *Message) News() (*News, bool) {
 	return a, ok
 }
 
-// A replica has room for at least MaxWatches questions for news. Replicas up to v0.5
-// keep only MaxClientWatches of one client.
-const (
-	MaxWatches       = 4096
-	MaxClientWatches = 256
-)
+// MaxWatches is the least number of questions for news that a replica has room for.
+const MaxWatches = 4096

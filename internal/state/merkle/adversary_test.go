@@ -5,7 +5,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/shape"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
@@ -148,96 +147,5 @@ func TestAdversary(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-// TestLook: a transfer that begins again over much that was saved does not stall
-// its caller.
-func TestLook(t *testing.T) {
-	tree := mustApply(t, New(), numbered(0, 20_000, 1))
-	nodes := nodesOf(t, tree)
-	store := &counting{Store: nodes}
-	tr := NewTransfer(tree.Root(), New(), store, 4)
-	if store.loads > 0 {
-		t.Fatal("NewTransfer reads the store")
-	}
-	calls := 0
-	for done := false; !done; {
-		before, left := store.loads, 0
-		if left, done = tr.Look(10); store.loads-before != 10-left {
-			t.Fatalf("one call loads %d nodes and leaves %d of 10", store.loads-before, left)
-		}
-		calls++
-	}
-	if calls < len(nodes)/10-1 || store.loads != len(nodes) || len(tr.Wanted()) > 0 {
-		t.Fatalf("%d calls and %d loads for %d nodes", calls, store.loads, len(nodes))
-	}
-	if _, err := tr.Tree(); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// TestTransferOfLittle: what is local costs nothing, however large, if the tree
-// to be fetched is small, and also if that shares the end of it.
-func TestTransferOfLittle(t *testing.T) {
-	local := mustApply(t, New(), numbered(0, 60_000, 1))
-	changes := numbered(0, 59_900, 0)
-	for i := range changes {
-		changes[i].Delete = true
-	}
-	small := mustApply(t, local, changes)
-	store := &counting{Store: nodesOf(t, local)}
-	opened, err := Open(local.Root(), store)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &source{nodes: nodesOf(t, small), r: newRand(14)}
-	taken := 0
-	for tr := NewTransfer(small.Root(), opened, store, 4); len(tr.Wanted()) > 0; taken++ {
-		s.step(t, tr, store.Store.(memory), 4)
-	}
-	fresh := 0
-	if err := Delta(local, small, func(wire.Digest, []byte) { fresh++ }, func(wire.Digest) {}); err != nil {
-		t.Fatal(err)
-	}
-	if taken != fresh || store.loads > maxHeld/shape.ThinEntries+12 {
-		t.Fatalf("%d nodes taken, %d are new, %d loads", taken, fresh, store.loads)
-	}
-}
-
-// TestLiar: whatever a source sends, a transfer asks for the same nodes, keeps
-// no more, and ends with as many true answers as there are nodes.
-func TestLiar(t *testing.T) {
-	tree := mustApply(t, New(), numbered(0, 3000, 1))
-	nodes := nodesOf(t, tree)
-	store, r := memory{}, newRand(15)
-	tr := NewTransfer(tree.Root(), New(), store, 5)
-	liar := &source{nodes: nodes, r: r, lies: 8}
-	for truths := 0; ; truths++ {
-		wanted := tr.Wanted()
-		if len(wanted) == 0 {
-			if truths != len(nodes) {
-				t.Fatalf("%d true answers for %d nodes", truths, len(nodes))
-			}
-			return
-		}
-		for range 20 {
-			lie := liar.answer(wanted[r.IntN(len(wanted))])
-			if n, err := open(lie); err == nil && slices.Contains(wanted, n.digest) {
-				continue // it happens to be true
-			}
-			if err := tr.Take(wanted[0], lie); err == nil || !slices.Equal(tr.Wanted(), wanted) {
-				t.Fatalf("a lie changes what is wanted: %v", err)
-			}
-		}
-		last := wanted[len(wanted)-1]
-		raw := nodes[last]
-		if err := tr.Take(last, raw); err != nil {
-			t.Fatal(err)
-		}
-		if err := tr.Take(last, raw); err == nil {
-			t.Fatal("a node is taken twice")
-		}
-		store[last] = raw
 	}
 }

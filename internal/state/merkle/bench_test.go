@@ -137,8 +137,7 @@ func BenchmarkVerify(b *testing.B) {
 	})
 }
 
-// BenchmarkMemory reports what a row takes in memory, and what the inner nodes
-// alone take.
+// BenchmarkMemory reports what a row takes in memory.
 func BenchmarkMemory(b *testing.B) {
 	heap := func() float64 {
 		var m runtime.MemStats
@@ -151,9 +150,6 @@ func BenchmarkMemory(b *testing.B) {
 		tree := benchTree(b)
 		whole := heap()
 		b.ReportMetric((whole-before)/benchRows, "B/row")
-		tree.store = memory{} // to read nothing of it
-		tree.Shed()
-		b.ReportMetric((heap()-before)/benchRows, "shed-B/row")
 		runtime.KeepAlive(tree)
 	}
 }

@@ -1,10 +1,7 @@
 // Package merkle is an authenticated, ordered, copy-on-write B+-tree: it turns
 // the rows of one partition into one digest, proves rows, their absence and
-// ranges against that digest, tells two trees apart at the cost of their
-// difference, and hands a tree over node by node.
-//
-// It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// service, machine and sim.
+// ranges against that digest, and tells two trees apart at the cost of their
+// difference.
 //
 // It is not a store: it holds keys, digests and lengths, never values, and
 // reads and writes nothing but through a Store that its caller gives it. A
@@ -79,20 +76,13 @@
 //     what became fresh in the meantime: a digest comes back when rows do. So
 //     whatever Delta calls fresh is taken off all lists of what is to be
 //     deleted, in the batch that names the new root.
-//   - A transfer passes over what the store holds. So nothing is deleted while
-//     one runs, and at its end Delta from the local tree to the new one tells
-//     what is fresh, also of that which was there. What a transfer saved and
-//     Delta, of a local tree that is whole, does not call fresh, is left over
-//     from a root that was given up: it is deleted, for no list names it.
 //
 // # Concurrency
 //
 // After Root, a tree may be read by several goroutines, also while a later tree
 // is made from it: Len, Root, Stats, Get, Ascend, Prove, Delta, Apply and a Differ
 // keep nothing and write only to nodes that are new. Before Root, a tree and
-// those made from it belong to one goroutine. Shed writes to nodes that are not
-// shed yet, those of older trees among them: either every tree is shed before
-// another goroutine sees it, or none is. The store is called by whoever reads.
+// those made from it belong to one goroutine. The store is called by whoever reads.
 //
 // Sources: Bayer and McCreight 1972 and Bayer and Unterauer 1977 (prefix
 // B-trees) for the shape; Merkle 1987; RFC 6962 section 2.1 for List.

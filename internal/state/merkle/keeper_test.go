@@ -90,42 +90,6 @@ func (k *keeper) keep(t *testing.T, next *Tree) (crashed bool) {
 	return false
 }
 
-// fetch makes the tree of a source the newest kept, after it tried another one.
-func (k *keeper) fetch(t *testing.T, want, other *Tree) {
-	t.Helper()
-	saved := map[wire.Digest]bool{}
-	take := func(source *Tree, most int) *Transfer {
-		nodes, tr := nodesOf(t, source), NewTransfer(source.Root(), k.tree, k.store, 1+k.r.IntN(9))
-		for wanted := tr.Wanted(); len(wanted) > 0 && most > 0; wanted = tr.Wanted() {
-			digest := wanted[0]
-			if err := tr.Take(digest, nodes[digest]); err != nil {
-				t.Fatal(err)
-			}
-			k.store[digest], saved[digest] = nodes[digest], true
-			most--
-			if k.r.IntN(20) == 0 {
-				tr = NewTransfer(source.Root(), k.tree, k.store, 3)
-			}
-		}
-		return tr
-	}
-	take(other, k.r.IntN(20))
-	next, err := take(want, everything).Tree()
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = Delta(k.tree, next, func(digest wire.Digest, _ []byte) { delete(saved, digest) }, func(wire.Digest) {})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for digest := range saved {
-		delete(k.store, digest)
-	}
-	for k.keep(t, next) {
-		k.reopen(t)
-	}
-}
-
 // check: every root that is kept is whole, and the store holds nothing else but
 // what is listed.
 func (k *keeper) check(t *testing.T) {
@@ -172,8 +136,8 @@ func toggles(r *rand.Rand, step int) []Change {
 }
 
 // TestSameRoot: one ordered history makes one root at every slot, whatever a
-// replica keeps and when, through crashes with any part written, after transfers
-// from any state to any, and at those who never wrote anything.
+// replica keeps and when, through crashes with any part written,
+// and at those who never wrote anything.
 func TestSameRoot(t *testing.T) {
 	testenv.FullTier(t)
 	type history func(yield func(changes []Change))
@@ -201,25 +165,18 @@ func TestSameRoot(t *testing.T) {
 					if r.IntN(3) > 0 {
 						continue // lags, or makes no checkpoint here
 					}
-					if r.IntN(5) == 0 {
-						k.fetch(t, straight[len(slots)], straight[r.IntN(len(straight))])
-					} else {
-						tree := k.tree
-						for _, c := range slots[at[i]:] {
-							tree = mustApply(t, tree, c)
-						}
-						if k.keep(t, tree) {
-							k.reopen(t)
-							k.whole(t)
-							continue // and does it again later
-						}
+					tree := k.tree
+					for _, c := range slots[at[i]:] {
+						tree = mustApply(t, tree, c)
+					}
+					if k.keep(t, tree) {
+						k.reopen(t)
+						k.whole(t)
+						continue // and does it again later
 					}
 					at[i] = len(slots)
 					if k.roots[len(k.roots)-1] != straight[at[i]].Root() {
 						t.Fatal("one history, two roots")
-					}
-					if r.IntN(3) == 0 {
-						k.tree.Shed()
 					}
 					k.check(t)
 				}

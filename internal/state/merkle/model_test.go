@@ -263,7 +263,7 @@ func TestHistories(t *testing.T) {
 				tree = mustApply(t, tree, changes)
 				checkShape(t, tree, f.maxKey)
 				sameRows(t, rowsOf(t, tree, nil, nil), m)
-				twin.apply(t, changes, r.IntN(3))
+				twin.apply(t, changes, r.IntN(3) == 1)
 				lazy = mustApply(t, lazy, changes)
 				if tree.Root() != twin.tree.Root() || r.IntN(5) == 0 && tree.Root() != lazy.Root() {
 					t.Fatal("one history, two roots")

@@ -24,8 +24,7 @@ var magic = [4]byte([]byte(shape.Magic))
 
 const headerSize = shape.HeaderSize
 
-// node is immutable but for its digest, which is computed when asked for, and
-// but for leaves that Shed drops from kids.
+// node is immutable but for its digest, which is computed when asked for.
 //
 //	magic 4 | kind 1 | level 1 | count 2 | entries
 //	entry of a leaf:        bytes shared with the key before 2 | rest of the key 4+n | digest 32 | length 8
@@ -36,7 +35,6 @@ type node struct {
 	kids   []ref // of an inner node: 2 to maxEntries, ascending
 	digest wire.Digest
 	hashed bool // digest is set
-	shed   bool // no leaf below is in memory
 }
 
 // ref is a child as its parent knows it. In a node the separator of the first

@@ -13,10 +13,6 @@ const (
 	entrySize  = shape.EntrySize
 	maxWeight  = shape.MaxWeight
 
-	// An inner node that weighs more does not stay in memory: its separators are a
-	// large part of all keys.
-	heavyWeight = 16 << 10
-
 	// MaxNode bounds the encoding of a node, in bytes: it has fewer than
 	// 2*minEntries entries, or weighs at most maxWeight, which is less.
 	MaxNode = headerSize + (2*minEntries-1)*(2+entrySize+MaxKey)

@@ -1,8 +1,6 @@
 package merkle
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"maps"
 	"slices"
@@ -65,7 +63,7 @@ func newTwin(t *testing.T) *twin {
 	return &twin{store: tree.store.(memory), tree: tree, roots: []wire.Digest{emptyRoot}}
 }
 
-func (w *twin) apply(t *testing.T, changes []Change, what int) {
+func (w *twin) apply(t *testing.T, changes []Change, reopen bool) {
 	t.Helper()
 	old := w.tree
 	w.tree = mustApply(t, old, changes)
@@ -86,10 +84,7 @@ func (w *twin) apply(t *testing.T, changes []Change, what int) {
 		}
 		w.roots, w.stale = w.roots[1:], w.stale[1:]
 	}
-	switch what {
-	case 0:
-		w.tree.Shed()
-	case 1:
+	if reopen {
 		if w.tree, err = Open(w.tree.Root(), w.store); err != nil {
 			t.Fatal(err)
 		}
@@ -105,13 +100,13 @@ func TestDelta(t *testing.T) {
 		var before []Change
 		f.history(t, func(changes []Change, m model) {
 			if r.IntN(4) == 0 && before != nil { // there and back again
-				w.apply(t, before, 2)
+				w.apply(t, before, false)
 				if r.IntN(2) == 0 {
 					return
 				}
 			}
 			before = changes
-			w.apply(t, changes, r.IntN(3))
+			w.apply(t, changes, r.IntN(3) == 1)
 			want := map[wire.Digest]bool{}
 			for _, root := range w.roots {
 				tree, err := Open(root, w.store)
@@ -129,95 +124,11 @@ func TestDelta(t *testing.T) {
 	}
 }
 
-func TestShed(t *testing.T) {
-	tree := mustApply(t, New(), numbered(0, 3000, 1))
-	tree.Shed() // no store
-	if got := inMemory(tree.root.node); got != 3000 {
-		t.Fatalf("%d rows in memory", got)
-	}
-	store := &counting{Store: nodesOf(t, tree)}
-	opened, err := Open(tree.Root(), store)
-	if err != nil {
-		t.Fatal(err)
-	}
-	next := mustApply(t, opened, append(numbered(1000, 1100, 2), numbered(2500, 2501, 2)...))
-	next.Shed() // before Root
-	if got := inMemory(next.root.node); got < 100 {
-		t.Fatalf("%d rows in memory", got)
-	}
-	maps.Copy(store.Store.(memory), nodesOf(t, next))
-	next.Shed()
-	if got := inMemory(next.root.node); got != 0 {
-		t.Fatalf("%d rows in memory", got)
-	}
-	// What was shed before is not walked again.
-	later := mustApply(t, next, numbered(1000, 1001, 3))
-	later.Root()
-	untouched := &later.root.node.kids[1].node.kids[0]
-	untouched.node = &node{}
-	later.Shed()
-	if untouched.node == nil || inMemory(later.root.node) != 0 {
-		t.Fatal("Shed walks the whole tree, or too little of it")
-	}
-	untouched.node = nil
-	store.loads = 0
-	if _, ok, err := next.Get(number(1050)); !ok || err != nil || store.loads != 1 {
-		t.Fatalf("%v %v after %d loads: inner nodes are gone too", ok, err, store.loads)
-	}
-}
-
-// TestShedOfLongKeys: what two long keys have in common stands in a separator, which does not
-// stay in memory [I7].
-func TestShedOfLongKeys(t *testing.T) {
-	testenv.FullTier(t)
-	var changes []Change
-	for i := range uint32(2000) {
-		key := binary.BigEndian.AppendUint32(bytes.Repeat([]byte{0, 255}, 8<<10-4), i)
-		changes = append(changes, Change{Row: Row{Key: key, Value: wire.Digest{1}, Length: 1}})
-	}
-	tree, store := mustApply(t, New(), changes), memory{}
-	maps.Copy(store, nodesOf(t, tree))
-	tree, err := Open(tree.Root(), store)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range changes {
-		changes[i].Value = wire.Digest{2}
-	}
-	tree = mustApply(t, tree, changes)
-	maps.Copy(store, nodesOf(t, tree))
-	tree.Shed()
-	if size := weighed(tree.root.node); size > len(changes)*1000 {
-		t.Errorf("%d bytes stay in memory for each key", size/len(changes))
-	}
-}
-
-func weighed(n *node) (sum int) {
-	if n != nil {
-		sum = n.weight()
-		for _, k := range n.kids {
-			sum += weighed(k.node)
-		}
-	}
-	return sum
-}
-
-func inMemory(n *node) int {
-	sum := len(n.rows)
-	for _, k := range n.kids {
-		if k.node != nil {
-			sum += inMemory(k.node)
-		}
-	}
-	return sum
-}
-
 // TestConcurrentReads reads a tree while later ones are made, for the race
 // detector.
 func TestConcurrentReads(t *testing.T) {
 	w := newTwin(t)
-	w.apply(t, numbered(0, 2000, 1), 2)
-	w.tree.Shed()
+	w.apply(t, numbered(0, 2000, 1), true)
 	old := w.tree
 	store := maps.Clone(w.store)
 	old.store = store
@@ -237,7 +148,7 @@ func TestConcurrentReads(t *testing.T) {
 	}
 	w.tree = &Tree{store: w.store, root: old.root}
 	for i := range 20 {
-		w.apply(t, numbered(i*100, i*100+30, 2), 0)
+		w.apply(t, numbered(i*100, i*100+30, 2), false)
 	}
 	done.Wait()
 	if old.Len() != 2000 || len(changesBetween(t, old, w.tree)) != 600 {

@@ -115,31 +115,6 @@ func (t *Tree) hash(n *node, h *hasher) {
 	t.stats.Nodes++
 }
 
-// Shed drops from memory the leaves that are new since the last tree that was
-// shed. The store must hold them by now: see Delta. Without a store, or before
-// Root, it does nothing. Inner nodes stay, less than a tenth of the whole, but for
-// those that long keys make heavy.
-func (t *Tree) Shed() {
-	if n := t.root.node; t.store != nil && n != nil && n.hashed {
-		shed(n)
-	}
-}
-
-func shed(n *node) {
-	if n.shed {
-		return
-	}
-	for i := range n.kids {
-		k := &n.kids[i]
-		if k.node != nil && (n.level == 1 || k.node.weight() > heavyWeight) {
-			k.node = nil
-		} else if k.node != nil {
-			shed(k.node)
-		}
-	}
-	n.shed = true
-}
-
 // Get returns the row of key, and whether there is one. The error is a
 // *LostError.
 func (t *Tree) Get(key []byte) (Row, bool, error) {

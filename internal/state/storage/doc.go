@@ -1,9 +1,6 @@
 // Package storage keeps what a node must not forget: the node log, which all
 // groups of the node share, and the rows of each host.
 //
-// It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// service, machine and sim.
-//
 // It is no database and knows no protocol: records are bytes, rows are bytes,
 // and what a missing record means is for the caller to say. host and node
 // call it, and sim runs them on its crashable file system and its rows in

@@ -68,16 +68,6 @@ func lockHeld(err error) bool {
 	return errno == syscall.EAGAIN || errno == syscall.EACCES && !errors.As(err, &opening)
 }
 
-// Free returns the bytes that this process may still write to the file
-// system of dir, and the size of that file system, both in bytes.
-func Free(dir string) (free, total uint64, err error) {
-	usage, err := vfs.Default.GetDiskUsage(dir)
-	if err != nil {
-		return 0, 0, fmt.Errorf("storage: free space of %s: %w", dir, err)
-	}
-	return usage.AvailBytes, usage.TotalBytes, nil
-}
-
 // makeDir makes dir and its parents and syncs every folder that got a new
 // entry: a file synced in a folder whose own entry is lost, is lost.
 func makeDir(fsys FS, dir string) error {

@@ -414,12 +414,6 @@ func TestLockDir(t *testing.T) {
 	}
 }
 
-func TestFree(t *testing.T) {
-	if free, total, err := Free(t.TempDir()); err != nil || free > total || total == 0 {
-		t.Fatal(free, total, err)
-	}
-}
-
 // TestWalkRefuses: authentic records in a wrong place are bad.
 func TestWalkRefuses(t *testing.T) {
 	const salt = 99

@@ -166,7 +166,7 @@ func restoreOnOneNode(t *testing.T, dir, backup string, flags ...string) *testcl
 // listSeries returns the paths of the backups. All but the first must need files of earlier ones.
 func listSeries(t *testing.T, dir, series string, want int) (paths []string) {
 	t.Helper()
-	backups, err := node.ListBackups(filepath.Join(dir, series), true)
+	backups, err := node.ListBackupsContext(t.Context(), filepath.Join(dir, series), true)
 	if check(t, err); len(backups) != want {
 		t.Fatalf("want %d backups, got %+v", want, backups)
 	}

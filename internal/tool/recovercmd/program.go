@@ -16,9 +16,6 @@ type Program struct {
 	Name    string          // with which a command line begins
 	Machine machine.Machine // nil: the key-value machine
 
-	// StartsNodes says that the program has the command start, and that Tell puts its name into `tagma start`.
-	StartsNodes bool
-
 	// JSON reports whether the output is to be JSON.
 	JSON func() bool
 	// Tell prints a result on standard output: the value if that is JSON, and otherwise the text.

@@ -27,7 +27,7 @@ func (p *Program) startSteps(dir string, s *node.Salvaged) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if how, commands := governance.StartCommands(machine, p.StartsNodes && p.Machine != nil, nodes); commands != nil {
+	if how, commands := governance.StartCommands(machine, p.Machine != nil, nodes); commands != nil {
 		if !files.HasKey(filepath.Join(dir, "operator")) && !files.HasKey(filepath.Join(dir, "client")) { // a proposal without spare keys
 			return "To start the new cluster, " + how + ":\n" + hostcmd.Script(commands...) +
 				"\nThen check it with `" + shell.Line(p.Name, "status", "--wait") + "` and the directory of an operator or a client of the old cluster.", nil

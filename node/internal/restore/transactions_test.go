@@ -145,7 +145,7 @@ func TestBackupsHoldWholeTransactions(t *testing.T) {
 	_, err := node.BackupOptions{AllowPartialTransactions: true}.Incremental(t.Context(), options, partial)
 	check(t, err)
 	b.StopAll()
-	list, err := node.ListBackups(partial, false)
+	list, err := node.ListBackupsContext(t.Context(), partial, false)
 	check(t, err)
 	restored := filepath.Join(dir, "restored")
 	s, err := node.Restore(nil, partial, node.NewCluster{Dir: restored, Operator: filepath.Join(b.Dir, "operator")})
