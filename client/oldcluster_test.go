@@ -4,7 +4,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -44,7 +43,7 @@ func TestOldClusterIsRefusedBeforeAnythingIsSent(t *testing.T) {
 	_, _, getting := c.Get(ctx, put.Key)
 	_, creating := c.CreateTable(ctx, "t", TableOptions{})
 	watching := c.Follow(ctx, 1, false, func([]Revision, int64) error { return nil })
-	upgrading := g.connect(clientKey, string(pbft.ClusterKeyspace)).ControlPlane().Upgrade(ctx, protocol.Newest, auth.NewSigner(testKey(101)))
+	upgrading := g.connect(clientKey, string(pbft.ClusterKeyspace)).ControlPlane().Enable(ctx, newestUpgrade())
 	for name, err := range map[string]error{"put": putting, "get": getting, "table": creating, "watch": watching, "upgrade": upgrading} {
 		if !errors.Is(err, errors.ErrUnsupported) || Unknown(err) {
 			t.Errorf("%s: got %v, want a definite refusal", name, err)

@@ -1,35 +1,25 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
-// CanEnable returns nil if every member can move to the given protocol version,
-// and otherwise an error that names the first member that cannot.
-func (v Versions) CanEnable(version int) error {
-	_, err := ControlPlane{}.CheckUpgrade(maps.Collect(slices.All(v)), version)
-	return err
-}
-
-// CheckUpgrade is Versions.CanEnable for nodes by ID. It also returns what they would consent to.
+// CheckUpgrade returns what some nodes, by ID, would consent to for a protocol version.
+// The error names the first that cannot move to it.
 func (ControlPlane) CheckUpgrade(nodes map[int]MemberVersion, version int) (protocol.Upgrade, error) {
 	var none protocol.Upgrade
 	if version <= protocol.Oldest || version > protocol.Newest {
@@ -68,45 +58,6 @@ func (p ControlPlane) CheckMachineUpgrade(nodes map[int]MemberVersion, protocolV
 	}
 	u.Machine = version
 	return u, nil
-}
-
-// Upgrade enables a protocol version, and returns once it is in force in group 0. That
-// needs every node with a seat to support it, and a threshold of one operator. Afterwards
-// older builds refuse the nodes' data directories; this may also be so after an error.
-// It is safe to call again. The client must use the keyspace pbft.ClusterKeyspace.
-func (p ControlPlane) Upgrade(ctx context.Context, version int, operator auth.Signer) error {
-	c := p.Client
-	if !bytes.Equal(c.conn.Name, pbft.ClusterKeyspace) {
-		return Refuse("open the client with the keyspace pbft.ClusterKeyspace", "an upgrade is an operation of the cluster keyspace")
-	}
-	if err := p.StartUpgrade(ctx, version, operator); err != nil {
-		return err
-	}
-	ctx, cancel := sshagent.WithTimeout(ctx, c.conn.Router.Timeout)
-	defer cancel()
-	for pause := tick; p.Versions(ctx).Active() < version; pause = flow.Backoff(pause, tick, time.Second) {
-		if !c.conn.Router.Pause(ctx, pause) {
-			return &Error{Outcome: OutcomeUnknown, Cause: fmt.Sprintf("the upgrade has started, but protocol version %d is not in force yet", version),
-				Next: "`tagma upgrade` names the nodes that it waits for"}
-		}
-	}
-	return nil
-}
-
-// StartUpgrade is Upgrade without the wait for the other nodes.
-func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator auth.Signer) error {
-	c := p.Client
-	versions := p.Versions(ctx)
-	if versions.Active() >= version {
-		return nil
-	}
-	if _, err := p.CheckUpgrade(versions.byNode(p.NodeIDs()), version); err != nil {
-		return err
-	}
-	order := directory.NewProposal(c.Config().Cluster, versions.lastCommand(), &directory.Upgrade{Upgrade: versions.upgrade(version)},
-		time.Now().UnixMilli()+directory.DirectLifetimeMillis)
-	order.Sign(operator)
-	return p.Enable(ctx, order)
 }
 
 // Consents returns the operation that executes a signed proposal of a directory.Upgrade, with the
@@ -242,15 +193,4 @@ func (v Versions) byNode(ids []int) map[int]MemberVersion {
 func (v Versions) upgrade(version int) protocol.Upgrade {
 	fingerprint, _ := v.Fingerprint(version)
 	return protocol.Upgrade{Version: version, Fingerprint: fingerprint}
-}
-
-// lastCommand returns the one that most members report. If it is wrong, they refuse the order.
-func (v Versions) lastCommand() (last wire.Digest) {
-	votes := map[wire.Digest]int{}
-	for _, m := range v {
-		if votes[m.lastCommand]++; votes[m.lastCommand] > votes[last] {
-			last = m.lastCommand
-		}
-	}
-	return last
 }

@@ -21,28 +21,22 @@ type upgradeScript struct {
 	statuses [4]protocol.Status
 	refusals [4]string // of the order
 	result   []byte    // of the Enable
-	stuck    bool      // the version does not come into force
 	shrinks  bool      // the group loses a member when it sees the order
 	orders   [4]int    // by seat: how often it was asked for its consent
 	enabled  [4]bool   // by seat
 }
 
-// upgrade runs Client.Upgrade. In place of a timeout, the context ends once the client repeats itself.
+// upgrade runs ControlPlane.Enable. In place of a timeout, the context ends once the client repeats itself.
 func (s *upgradeScript) upgrade() error {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	defer cancel()
 	s.query = func(seat int, op []byte) []byte {
 		status := s.statuses[seat]
-		switch {
-		case string(op) != protocol.Query:
+		if string(op) != protocol.Query {
 			s.consent(seat, &status)
 			if s.orders[seat]++; s.orders[seat] > 5 && status.Refusal != "" {
 				cancel()
 			}
-		case s.enabled[seat] && s.stuck:
-			cancel()
-		case s.enabled[seat]:
-			status.Active = protocol.Newest
 		}
 		return status.Encode()
 	}
@@ -50,7 +44,12 @@ func (s *upgradeScript) upgrade() error {
 		s.enabled[seat] = true
 		return message.Done, s.result
 	}
-	return s.connect(clientKey, string(pbft.ClusterKeyspace)).ControlPlane().Upgrade(ctx, protocol.Newest, auth.NewSigner(testKey(101)))
+	return s.connect(clientKey, string(pbft.ClusterKeyspace)).ControlPlane().Enable(ctx, newestUpgrade())
+}
+
+// newestUpgrade returns a proposal for a scripted group, which checks no signature.
+func newestUpgrade() *directory.Proposal {
+	return &directory.Proposal{Command: &directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.Newest}}}
 }
 
 func (s *upgradeScript) consent(seat int, status *protocol.Status) {
@@ -99,14 +98,13 @@ func TestUpgradeStopsAtTheFirstObstacle(t *testing.T) {
 		"a later epoch":  {func(s *upgradeScript) { s.result = refused(wire.ErrMalformed.Error()) }, "members changed", "enable"},
 		"no result":      {func(s *upgradeScript) { s.result = []byte{0xff} }, "members changed", "enable"},
 		"a late refusal": {func(s *upgradeScript) { s.result = refused("is changing a member") }, "is changing a member", "enable"},
-		"a slow node":    {func(s *upgradeScript) { s.stuck = true }, "not in force yet", "enable"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newUpgradeScript(t)
 			x.edit(s)
 			err := s.upgrade()
-			if expectError(t, "Upgrade", err, x.want); s.reached() != x.reached || Unknown(err) != s.stuck {
+			if expectError(t, "Upgrade", err, x.want); s.reached() != x.reached || Unknown(err) {
 				t.Errorf("it has come to %q, want %q; the outcome is unknown: %t", s.reached(), x.reached, Unknown(err))
 			}
 		})
@@ -121,15 +119,13 @@ func TestSignedUpgradeIsNotShownToAGroupWithAnOlderBuild(t *testing.T) {
 		}
 		return protocol.Status{Active: protocol.V2, Fingerprints: make([]wire.Digest, protocol.Newest-seat/3)}.Encode()
 	}
-	order := &directory.Proposal{Command: &directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.Newest}}}
-	expectError(t, "Enable", ControlPlane{g.connect(clientKey, string(pbft.ClusterKeyspace))}.Enable(t.Context(), order), "node 3 supports only")
+	expectError(t, "Enable", ControlPlane{g.connect(clientKey, string(pbft.ClusterKeyspace))}.Enable(t.Context(), newestUpgrade()), "node 3 supports only")
 }
 
-func TestUpgradeNeedsAKnownVersionAndTheClusterKeyspace(t *testing.T) {
-	newer := Versions{{Supported: protocol.Newest + 1, Fingerprints: make([]wire.Digest, protocol.Newest+1)}}
+func TestUpgradeNeedsAKnownVersion(t *testing.T) {
+	newer := map[int]MemberVersion{0: {Supported: protocol.Newest + 1, Fingerprints: make([]wire.Digest, protocol.Newest+1)}}
 	for version, want := range map[int]string{protocol.Oldest: "cannot enable", protocol.Newest: "", protocol.Newest + 1: "cannot enable"} {
-		expectError(t, fmt.Sprint("version ", version), newer.CanEnable(version), want)
+		_, err := ControlPlane{}.CheckUpgrade(newer, version)
+		expectError(t, fmt.Sprint("version ", version), err, want)
 	}
-	c := newModel(t, protocol.Newest).client(firstKey, 0)
-	expectError(t, "the default keyspace", c.ControlPlane().Upgrade(t.Context(), protocol.Newest, nil), "cluster keyspace")
 }

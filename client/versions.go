@@ -29,9 +29,8 @@ type MemberVersion struct {
 	// OldestMachine to NewestMachine. See machine.Versioned.
 	ActiveMachine, OldestMachine, NewestMachine int
 
-	consent     []byte
-	refusal     string
-	lastCommand wire.Digest
+	consent []byte
+	refusal string
 }
 
 // Versions holds the claims of a group's members, by replica.
@@ -53,16 +52,6 @@ func (v Versions) reached(version func(MemberVersion) int) int {
 	}
 	slices.Sort(active)
 	return active[len(v)-quorum.Size(len(v)).Weak()]
-}
-
-// Supported returns the newest version that every member and this client
-// support. It is 0 if a member did not answer.
-func (v Versions) Supported() int {
-	supported := protocol.Newest
-	for _, m := range v {
-		supported = min(supported, m.Supported)
-	}
-	return supported
 }
 
 // Fingerprint returns the fingerprint of a version on which f+1 members agree.
@@ -107,5 +96,5 @@ func memberVersion(a *message.ReadAnswer) MemberVersion {
 	}
 	return MemberVersion{Supported: len(s.Fingerprints), Active: s.Active, Build: s.Build,
 		ActiveMachine: max(1, s.ActiveMachine), OldestMachine: max(1, s.Machines.Oldest), NewestMachine: max(1, s.Machines.Newest),
-		Fingerprints: s.Fingerprints, consent: s.Consent, refusal: s.Refusal, lastCommand: s.LastCommand}
+		Fingerprints: s.Fingerprints, consent: s.Consent, refusal: s.Refusal}
 }
