@@ -25,7 +25,6 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/gateway"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
