@@ -20,19 +20,18 @@ import (
 // stage is four real hosts and a real client whose every message waits until
 // the schedule delivers it. Disks are instant and keep everything.
 type stage struct {
-	t        *testing.T
-	cfg      *message.Config
-	protocol int
-	actors   []*actor
-	mail     []frameFor
-	client   auth.Signer
-	core     *session.Client
-	eff      session.ClientEffects
-	now      message.Ticks
-	asked    []*wire.Frame // what the client sent last
-	watched  []*wire.Frame // of it what asks for news
-	told     []answerFrom
-	done     []session.Completion
+	t       *testing.T
+	cfg     *message.Config
+	actors  []*actor
+	mail    []frameFor
+	client  auth.Signer
+	core    *session.Client
+	eff     session.ClientEffects
+	now     message.Ticks
+	asked   []*wire.Frame // what the client sent last
+	watched []*wire.Frame // of it what asks for news
+	told    []answerFrom
+	done    []session.Completion
 }
 
 // actor is one replica with its disk.
@@ -74,7 +73,7 @@ func (a *actor) ToClient(_ auth.PublicKey, f *wire.Frame) {
 func (a *actor) start() {
 	a.boot++
 	records := a.records
-	h, err := host.Open(host.Options{Config: a.s.cfg, Signer: a.signer, Verifier: ideal{}, Machine: kv.Machine{}, Protocol: a.s.protocol,
+	h, err := host.Open(host.Options{Config: a.s.cfg, Signer: a.signer, Verifier: ideal{}, Machine: kv.Machine{}, Protocol: protocol.Newest,
 		Store: a.rows, Log: a, Outbox: a, Allowed: func(auth.PublicKey) bool { return true }, Sessions: host.DefaultSessions(),
 		Event: func(e pbft.Event) {
 			if e.Kind == pbft.EventEntered {
@@ -114,10 +113,8 @@ func (a *actor) round(inside func()) {
 	}
 }
 
-func newStage(t *testing.T) *stage { return newStageAt(t, protocol.Newest) }
-
-func newStageAt(t *testing.T, version int) *stage {
-	s := &stage{t: t, protocol: version, now: 1, client: signerOf(1, "client", false)}
+func newStage(t *testing.T) *stage {
+	s := &stage{t: t, now: 1, client: signerOf(1, "client", false)}
 	s.cfg = &message.Config{Cluster: wire.Digest(sha256.Sum256([]byte("stage"))), Group: 1, Epoch: 1, Params: message.Defaults()}
 	for id := range 4 {
 		a := &actor{s: s, id: id, signer: signerOf(1, "replica "+strconv.Itoa(id), false), rows: storage.NewMemRows()}

@@ -153,3 +153,15 @@ func TestOpinionsChangeOnlyWhatTheyFit(t *testing.T) {
 		t.Error("a node was evicted that none can replace")
 	}
 }
+
+// A cluster of protocol 1 may have replaced a member of its genesis before it gets a directory.
+func TestFirstDirectoryHasTheCurrentMembers(t *testing.T) {
+	founding, successor := newFixture(t).founding, identity(20)
+	current := founding.FirstEpoch()
+	current.Members = current.Members.Replace(2, successor.Node)
+	d := directory.Edit(directory.Memory{}, now)
+	d.Found(founding, current, []auth.PublicKey{key(2)})
+	if got := d.Node(2).Key; got != successor.Key {
+		t.Errorf("node 2 has the key %x, want its successor's", got)
+	}
+}

@@ -273,3 +273,13 @@ func TestRecoveredGroupTakesOnlyWhatItOwns(t *testing.T) {
 		}
 	}
 }
+
+// Under protocol 2, the target of such a move would never open.
+func TestTimeFarAheadCancelsAMoveOnlyUnderProtocol2(t *testing.T) {
+	for version, want := range map[int]bool{protocol.V2: true, protocol.V3: false} {
+		h := foundedAt(t, 1, version)
+		h.e.Time += 3_600_000
+		h.startSending()
+		h.expect(h.Status.Phase == directory.Aborted == want, "under protocol %d, the source is %s", version, h.Status.Phase)
+	}
+}

@@ -59,3 +59,28 @@ func TestWidestAbandonedPartsCauseNoMoreThanTheyPay(t *testing.T) {
 		}
 	}
 }
+
+// Even a part that is refused takes a slot, so replicas take few of those that exceed the allowance.
+func TestAbandonedPartsArePaced(t *testing.T) {
+	const requests = 20
+	r := play(func(w *world) {
+		w.tenant = &tenant{w: w, signer: w.newKey()}
+		w.found(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 1})
+		w.user(w.truth.spaces[0]).do(increment)
+		for range requests {
+			r := wideops.Request{Keyspace: tenantPrefix}
+			for i := range twophase.MaxClientPrepared {
+				m := twophase.Manifest{Client: w.tenant.signer.Public(), Deadline: startWall + w.now + second/4,
+					Parts: []twophase.Member{{Keyspace: tenantPrefix, Digest: sha256.Sum256(kv.Txn{}.Encode())}, {Keyspace: fmt.Sprint("unused", i)}}}
+				r.Ops = append(r.Ops, kv.Prepare{Manifest: m.Encode()})
+			}
+			w.tenant.send(r)
+			w.sleep(second / 2)
+		}
+		w.sleep(tenantRest)
+		w.requireNoViewChange()
+	}, 1, nil)
+	if executed := r.Coverage["tenant requests executed"]; r.Violation != "" || executed < 2 || executed > requests/3 {
+		t.Errorf("%d of %d requests have executed; violation: %q", executed, requests, r.Violation)
+	}
+}

@@ -203,3 +203,17 @@ func TestOnlyANodeItselfDeclaresSupport(t *testing.T) {
 		w.awaitUpgrade()
 	})
 }
+
+// A new group runs the version of the genesis until it has taken the cluster's policy.
+func TestGroupUsesNothingThatItsOwnVersionLacks(t *testing.T) {
+	runScript(t, func(w *world) {
+		s := apart()
+		s.version = protocol.V3
+		tentative, final := w.writer(s).countReplies(5)
+		w.require(tentative == 0 && final == 20, "5 writes got %d tentative and %d final replies", tentative, final)
+		w.configure("max-txn-ops", "99")
+		w.sleep(second)
+		w.requireRequestRuns(false, "a delegation", w.validDelegate(w.operators[0]))
+		w.requireSharingRuns(false, "a shared signature", w.operators[0])
+	})
+}

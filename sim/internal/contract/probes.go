@@ -3,7 +3,6 @@ package contract
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/eventrow"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -88,7 +87,7 @@ func (r *Reference) probeBump(call machine.Call) {
 
 // probeFloor repeats the keyspace's first write as it would run after a recovery that has lost the keyspace.
 func (r *Reference) probeFloor(call machine.Call) {
-	if _, ok := r.main.(machine.Bumper); !ok || !protocol.Has(call.Protocol, protocol.RevisionGaps) {
+	if _, ok := r.main.(machine.Bumper); !ok {
 		return
 	}
 	for _, o := range r.ordered {
@@ -126,7 +125,7 @@ func (r *Reference) probeDeletion(call machine.Call) table {
 
 // probeRestore restores an older state over the tombstone, and the newest one into a new keyspace.
 func (r *Reference) probeRestore(deleted table, call machine.Call) {
-	if _, ok := r.main.(machine.Restorer); !ok || !protocol.Has(call.Protocol, protocol.Restores) {
+	if _, ok := r.main.(machine.Restorer); !ok {
 		return
 	}
 	r.restore(r.ordered[len(r.ordered)/2].main.after, deleted, call)
