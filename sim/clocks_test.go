@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
@@ -20,11 +22,14 @@ func TestWrongClocks(t *testing.T) {
 	}
 }
 
-// Clocks jump just before the healing, and a mute liar slows their correction. A new primary dates
-// its first batches before it has corrected its clock, and its later ones after.
+// After the healing, a new primary may date its first batches before it has corrected its clock.
 func TestViewMayEndUntilClocksAreCorrected(t *testing.T) {
-	testenv.FullTier(t)
-	must(t, Run(701_471, Options{pinned: true}))
+	w := newWorld(1, Options{N: 4, Tier: "model", Byzantine: "none", Faults: []string{wrongClocks}})
+	w.phase, w.now, w.timelyAt, w.clocksDue = healed, second, second, 2*second
+	w.nodes[1].extendWrongClocks(pbft.Event{Kind: pbft.EventIgnored, Reason: message.ReasonTime, Peer: 0})
+	if excuse := w.oversight.untimely(); excuse != excuseAftermath || w.timelyAt != w.now+aftermath {
+		t.Errorf("the excuse is %q, until %d", excuse, w.timelyAt)
+	}
 }
 
 func TestPausedHosts(t *testing.T) {

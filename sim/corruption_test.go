@@ -45,10 +45,12 @@ func corruptLogsBeside(liar string) Options {
 		Faults: []string{corruptLogs, corruptLogs, "log cut", "broken link", "broken link", "old messages again", "client restarts", "failing sync", "ambush"}}
 }
 
-// In this run, the liar signs a request for an altered copy of its key, which is no client's.
+// A liar can sign a request for an altered copy of its key, which must therefore be no client's.
 func TestAlteredKeyOfALiarIsNotAllowed(t *testing.T) {
-	o := corruptLogsBeside(kindUnscripted)
-	for _, r := range campaign(70152, 1, 1, o).first {
-		t.Error(r.Violation)
+	w := newWorld(1, corruptLogsBeside(kindUnscripted))
+	w.begin()
+	key := w.improvisers[0].n.key()
+	if key[len(key)-1]++; w.allowed(key) {
+		t.Error("the altered key is allowed")
 	}
 }

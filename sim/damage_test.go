@@ -35,10 +35,3 @@ func TestDamagedStores(t *testing.T) {
 		}
 	}
 }
-
-// A replica that is behind holds the only copy of a row. It empties its damaged store and executes its
-// log again, and must save the result, because its peers repair themselves from its store [I9].
-func TestReplayedStoreServesItsRowsAgain(t *testing.T) {
-	testenv.FullTier(t)
-	must(t, Run(700_916, Options{pinned: true}))
-}

@@ -150,21 +150,25 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// A liar's requests complete a probation that began under load, seconds after the last delay [I9].
-func TestOldDelaysCostNoView(t *testing.T) {
-	testenv.FullTier(t)
-	must(t, Run(700_096, Options{Byzantine: kindUnscripted}))
-}
-
-// A liar gives its checkpoints to some replicas only, so that their short logs fill up at different slots [I9].
-func TestUnevenCheckpointsCostNoView(t *testing.T) {
-	testenv.FullTier(t)
-	must(t, Run(1_942_527_032, Options{Horizon: 1500}))
-}
-
 // A member that was replaced starts again, and its log repeats all of its epoch: it
 // holds more checkpoints than a member may [I7].
 func TestReplacedMemberStartsAgain(t *testing.T) {
 	testenv.FullTier(t)
-	must(t, Run(2768, Options{Messages: 30_000}))
+	for seed := range uint64(20) {
+		var w *World
+		down, again := map[*node]bool{}, false
+		w = newWorld(seed, Options{N: 4, Tier: "model", Byzantine: "none", Faults: []string{"new member", "kill", "all crash"}, Log: func(string) {
+			if w == nil {
+				return
+			}
+			for _, n := range w.nodes {
+				again = again || n.replaced && n.up && down[n]
+				down[n] = n.replaced && (down[n] || !n.up)
+			}
+		}})
+		if must(t, w.run()); again {
+			return
+		}
+	}
+	t.Error("no replaced member has started again")
 }

@@ -220,10 +220,12 @@ func TestBadBuildsLieAboutDifferentSlots(t *testing.T) {
 	}
 }
 
-// In this seed, a group with leases is rebuilt after an upgrade to protocol 7.
+// In this seed, a group with leases is rebuilt in a cluster whose genesis is older.
 func TestRebuildAfterAnUpgradeRestartsLeases(t *testing.T) {
 	testenv.FullTier(t)
-	run(t, "convictions", 960266, nil)
+	if run(t, "convictions", 960266, nil).Coverage["groups rebuilt beside a conviction"] == 0 {
+		t.Error("no group has been rebuilt")
+	}
 }
 
 // In this seed, removals are at their limit, and a learner is convicted just after its group has admitted it.

@@ -21,6 +21,9 @@
 // TestInterruptionAtEveryStep also cancels changes and exhausts disks and quotas, and each change must then finish or
 // roll back. Low seeds draw none of the newer faults, because mutants rely on their runs.
 //
+// Clusters run the newest protocol version. Some have an older genesis, at whose version their new groups start.
+// Only the scenarios of an upgrade run the previous version under faults.
+//
 // Liars forge statements, reports, pages and routes, and unscripted ones change one field of any message. A hostile
 // client exceeds its rights, poses as replicas and operators, replays and damages requests, and abandons or falsifies
 // parts of transactions. variation.go, outage.go and tenant.go describe three further methods.
