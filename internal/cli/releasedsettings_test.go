@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -113,8 +114,16 @@ func TestReleasedEnvironment(t *testing.T) {
 func variablesInSource(t *testing.T) (facts []string) {
 	usesEnvironment := regexp.MustCompile(`os\.(Getenv|LookupEnv|Environ)\(`)
 	variable := regexp.MustCompile(`"(GO[A-Z]+|[A-Z]+(?:_[A-Z0-9]+)+)["=]`)
+	sdk, err := exec.Command("go", "list", "-f", "{{.Dir}}", "github.com/aws/aws-sdk-go-v2/config").Output() // it reads AWS's variables
+	if err != nil {
+		t.Fatal(err)
+	}
+	dirs := []string{strings.TrimSpace(string(sdk))}
 	for _, top := range []string{"cmd/tagma", "internal/cli", "client", "gateway", "node", "internal/base", "internal/cluster", "internal/server", "internal/tool"} {
-		err := filepath.WalkDir("../../"+top, func(path string, _ fs.DirEntry, err error) error {
+		dirs = append(dirs, "../../"+top)
+	}
+	for _, dir := range dirs {
+		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
 			}

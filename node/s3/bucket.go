@@ -3,18 +3,19 @@ package s3
 import (
 	"cmp"
 	"context"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
 
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/tagma-db/tagma/node/internal/series"
 )
@@ -27,12 +28,12 @@ const (
 )
 
 func init() {
-	series.OpenBucket = func(ctx context.Context, url string) (series.Store, string, error) {
-		b, err := open(ctx, url, defaultTiming)
+	series.OpenBucket = func(ctx context.Context, address string) (series.Store, string, error) {
+		b, err := open(ctx, address, defaultTiming)
 		if err != nil {
 			return nil, "", err
 		}
-		return b, b.client.EndpointURL().Host, nil
+		return b, b.host, nil
 	}
 }
 
@@ -41,11 +42,12 @@ type bucket struct {
 	timing
 	backingUp atomic.Pointer[lock] // that of a backup which has work to lose; see persist
 
-	client       *minio.Core
+	client       *awss3.Client
+	host         string // of the store, for errors
 	name, prefix string
 	ctx          context.Context
 	cancel       context.CancelCauseFunc
-	encryption   headers // of every new object
+	encryption   encryption // of every new object
 
 	sawVersion atomic.Bool                     // an object that was read has a version ID
 	records    atomic.Pointer[map[string]bool] // the objects of series.IsRecord that exist, as last listed; nil before that
@@ -54,34 +56,20 @@ type bucket struct {
 	archived atomic.Pointer[map[string]bool]  // the objects that were last listed with an archive class
 }
 
-func open(ctx context.Context, url string, t timing) (_ *bucket, err error) {
+func open(ctx context.Context, address string, t timing) (_ *bucket, err error) {
 	b := &bucket{timing: t}
-	if b.name, b.prefix, err = parseURL(url); err != nil {
+	if b.name, b.prefix, err = parseURL(address); err != nil {
 		return nil, err
 	}
 	c, err := readConfig(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	host, err := c.fixedHost(ctx, b.name)
-	if err != nil {
-		return nil, err
-	}
-	transport, err := newTransport(c)
-	if err != nil {
-		return nil, err
-	}
 	b.sizes.Store(&map[string]int64{})
 	b.archived.Store(&map[string]bool{})
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
-	b.client, err = minio.NewCore(c.endpoint.Host, &minio.Options{Creds: credentials.New(c.credentials), BucketLookup: c.addressing,
-		Secure: c.endpoint.Scheme == "https", Region: c.region, Transport: guard{transport, b.ctx, t.stall}, MaxRetries: 1})
-	if err != nil {
-		return nil, b.fail(inaccessible("correct AWS_ENDPOINT_URL", "the S3 endpoint is invalid: %v", err))
-	}
-	b.encryption = c.encryption
-	b.client.SetS3EnableDualstack(c.s3DualStack)
-	b.client.SetS3TransferAccelerate(host) // like the setting above, it applies only to AWS
+	b.host, b.encryption = c.store.host(), c.encryption
+	b.client = c.store.newClient(b.name, c.credentials, guard{newTransport(c.authorities), t.stall})
 	return b, nil
 }
 
@@ -107,25 +95,24 @@ func (b *bucket) List(prefix string) ([]string, error) {
 }
 
 // listAll uses no delimiter, because some stores go on listing a prefix whose objects are gone.
-// The library's iterator would end silently on cancellation, and follow pages for ever.
+// The SDK's paginator would follow pages for ever.
 func (b *bucket) listAll() (map[string]int64, error) {
 	sizes, records, token, bytes := map[string]int64{}, map[string]bool{}, "", 0
 	archived := map[string]bool{}
 	for range maxPages {
-		var page minio.ListBucketV2Result
+		var page *awss3.ListObjectsV2Output
 		err := b.retry(b.ctx, func() (err error) {
-			if page, err = b.client.ListObjectsV2(b.name, b.prefix, "", token, "", pageObjects); err == nil && page.Name == "" {
-				err = errors.New("the response is not a listing")
-			}
+			page, err = b.listPage(token, pageObjects)
 			return err
 		})
 		if err != nil {
 			return nil, b.fail(b.explain("list "+b.Path(""), err))
 		}
 		for _, o := range page.Contents {
-			bytes += len(o.Key) + 48
-			if name, ok := strings.CutPrefix(o.Key, b.prefix); ok && name != "" && name != lockObject && name[0] != '.' && !strings.HasSuffix(name, "/") {
-				sizes[name] = max(o.Size, 0)
+			key := aws.ToString(o.Key)
+			bytes += len(key) + 48
+			if name, ok := strings.CutPrefix(key, b.prefix); ok && name != "" && name != lockObject && name[0] != '.' && !strings.HasSuffix(name, "/") {
+				sizes[name] = max(aws.ToInt64(o.Size), 0)
 				if o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE" {
 					archived[name] = true
 				}
@@ -133,16 +120,44 @@ func (b *bucket) listAll() (map[string]int64, error) {
 				records[name] = true
 			}
 		}
-		if !page.IsTruncated {
+		next := aws.ToString(page.NextContinuationToken)
+		if !aws.ToBool(page.IsTruncated) {
 			b.records.Store(&records)
 			b.archived.Store(&archived)
 			return sizes, nil
-		} else if bytes > maxListBytes || page.NextContinuationToken == token {
+		} else if bytes > maxListBytes || next == token || next == "" {
 			break
 		}
-		token = page.NextContinuationToken
+		token = next
 	}
 	return nil, b.fail(inaccessible("name a prefix that holds only the series", "the listing of %s does not end", b.Path("")))
+}
+
+// listPage asks for escaped keys, because XML cannot hold every key. It returns them without the escapes.
+func (b *bucket) listPage(token string, objects int32) (*awss3.ListObjectsV2Output, error) {
+	page, err := b.client.ListObjectsV2(b.ctx, &awss3.ListObjectsV2Input{Bucket: &b.name, Prefix: &b.prefix,
+		ContinuationToken: optional(token), MaxKeys: &objects, EncodingType: types.EncodingTypeUrl})
+	if err != nil {
+		return nil, err
+	} else if aws.ToString(page.Name) == "" {
+		return nil, errors.New("the response is not a listing")
+	} else if page.EncodingType != types.EncodingTypeUrl {
+		return page, nil
+	}
+	for i, o := range page.Contents {
+		key, err := url.QueryUnescape(aws.ToString(o.Key))
+		if err != nil {
+			return nil, errMalformed
+		}
+		page.Contents[i].Key = &key
+	}
+	return page, nil
+}
+
+func (b *bucket) key(name string) *string { return new(b.prefix + name) }
+
+func (b *bucket) head(name string) (*awss3.HeadObjectOutput, error) {
+	return b.client.HeadObject(b.ctx, &awss3.HeadObjectInput{Bucket: &b.name, Key: b.key(name)})
 }
 
 func (b *bucket) Size(name string) (int64, error) {
@@ -153,8 +168,10 @@ func (b *bucket) Size(name string) (int64, error) {
 		return 0, fs.ErrNotExist
 	}
 	stat := func() error {
-		info, err := b.client.StatObject(b.ctx, b.name, b.prefix+name, minio.StatObjectOptions{})
-		size = max(info.Size, 0)
+		info, err := b.head(name)
+		if err == nil {
+			size = max(aws.ToInt64(info.ContentLength), 0)
+		}
 		return err
 	}
 	var err error
@@ -184,19 +201,20 @@ func (b *bucket) KeepsDeleted() bool {
 	}
 	ctx, cancel := context.WithTimeout(b.ctx, b.stall)
 	defer cancel()
-	var versioning minio.BucketVersioningConfiguration
-	err := b.retry(ctx, func() (err error) {
-		versioning, err = b.client.GetBucketVersioning(ctx, b.name)
-		if errors.As(err, new(xml.UnmarshalError)) {
-			return nil // a store without versioning may answer with a listing
+	enabled := false
+	err := b.retry(ctx, func() error {
+		versioning, err := b.client.GetBucketVersioning(ctx, &awss3.GetBucketVersioningInput{Bucket: &b.name})
+		enabled = err == nil && versioning.Status == types.BucketVersioningStatusEnabled
+		if errors.Is(causeIn(err), errMalformed) {
+			return nil // a store without versioning may answer with anything
 		}
 		return err
 	})
-	return err == nil && versioning.Enabled()
+	return err == nil && enabled
 }
 
-func (b *bucket) noteVersion(object minio.ObjectInfo) {
-	if object.VersionID != "" && object.VersionID != "null" {
+func (b *bucket) noteVersion(object *awss3.GetObjectOutput) {
+	if id := aws.ToString(object.VersionId); id != "" && id != "null" {
 		b.sawVersion.Store(true)
 	}
 }
@@ -250,18 +268,18 @@ func (d *download) fill(b []byte, n *int) error {
 }
 
 func (d *download) connect() error {
-	var o minio.GetObjectOptions
+	request := &awss3.GetObjectInput{Bucket: &d.name, Key: d.key(d.object)}
 	if d.stopsEarly {
-		o.Set("Range", fmt.Sprintf("bytes=%d-%d", d.offset, d.size-1))
+		request.Range = new(fmt.Sprintf("bytes=%d-%d", d.offset, d.size-1))
 	} else if d.offset > 0 {
-		o.Set("Range", fmt.Sprintf("bytes=%d-", d.offset))
+		request.Range = new(fmt.Sprintf("bytes=%d-", d.offset))
 	}
-	body, info, header, err := d.client.GetObject(context.WithValue(d.ctx, objectBytes{}, d.size), d.name, d.prefix+d.object, o)
+	object, err := d.client.GetObject(context.WithValue(d.ctx, objectBytes{}, d.size), request)
 	if err != nil {
 		return err
 	}
-	d.noteVersion(info)
-	if d.body = body; d.offset > 0 && !strings.HasPrefix(header.Get("Content-Range"), fmt.Sprintf("bytes %d-", d.offset)) {
+	d.noteVersion(object)
+	if d.body = object.Body; d.offset > 0 && !strings.HasPrefix(aws.ToString(object.ContentRange), fmt.Sprintf("bytes %d-", d.offset)) {
 		return errors.Join(errRangeIgnored, d.Close())
 	}
 	return nil

@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/minio/minio-go/v7"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/lab/locals3"
@@ -19,10 +22,78 @@ import (
 	"github.com/tagma-db/tagma/node/internal/series"
 )
 
+// TestMain sends every request that is not for loopback to a proxy that forwards none. So a test
+// that fails, or a default of the SDK, reaches neither AWS nor a metadata service.
 func TestMain(m *testing.M) {
-	minio.DefaultRetryUnit = time.Microsecond // the library pauses even after its only attempt
+	var strayed atomic.Bool
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		strayed.Store(true)
+		fmt.Println("FAIL: a test has sent a request for", r.Host)
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	for name, value := range map[string]string{"HTTP_PROXY": proxy.URL, "HTTPS_PROXY": proxy.URL, "NO_PROXY": ""} {
+		must(0, errors.Join(os.Setenv(name, value), os.Setenv(strings.ToLower(name), value)))
+	}
 	testenv.ReduceGC()
-	os.Exit(m.Run())
+	code := m.Run()
+	if proxy.Close(); strayed.Load() {
+		code = 1
+	}
+	os.Exit(code)
+}
+
+// The hardest requests for other stores are the SDK's defaults: checksums in trailers, in an aws-chunked body.
+func TestRequestsSuitEveryStore(t *testing.T) {
+	f, value := newFixture(t), random(chunkBytes+1)
+	t.Setenv("AWS_REQUEST_CHECKSUM_CALCULATION", "when_supported")
+	t.Setenv("AWS_REGION", "my_region")
+	f.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		for name := range r.Header {
+			if strings.Contains(name, "Checksum") || name == "X-Amz-Trailer" || name == "Content-Encoding" || name == "Expect" {
+				t.Errorf("%s has the header %s", locals3.Step(r), name)
+			}
+		}
+		signed := r.Header.Get("Authorization")
+		if !strings.Contains(signed, "/my_region/s3/") || strings.Contains(signed, "accept-encoding") || r.URL.Query().Has("x-id") ||
+			r.ContentLength < 0 || r.Method == http.MethodPut && !strings.Contains(signed, "content-md5") {
+			t.Errorf("%s of %d bytes is signed with %s", r.URL, r.ContentLength, signed)
+		}
+		store.ServeHTTP(w, r)
+	})
+	must(f.backUp(value))
+	f.requireNewest(value)
+}
+
+func TestUploadWithoutAResultIsNotComplete(t *testing.T) {
+	f, value := newFixture(t), random(chunkBytes+1)
+	reached := f.at("POST chunks", 1, func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { must(io.WriteString(w, "  ")) })
+	if must(f.backUp(value)); !reached() {
+		t.Error("the upload has one chunk")
+	}
+	f.requireNewest(value)
+}
+
+func TestRefusalsWithoutXMLAreNamed(t *testing.T) {
+	for status, want := range map[int]string{http.StatusForbidden: "does not allow these credentials", http.StatusNotFound: "does not exist",
+		http.StatusBadGateway: "(HTTP 502)", http.StatusMovedPermanently: "rejects the region", http.StatusTemporaryRedirect: "(HTTP 307)"} {
+		for _, body := range []string{"", "<html><hr>" + locals3.SecretKey + "</html>", "<" + locals3.SecretKey} {
+			f := newFixture(t)
+			f.Intercept(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+				w.Header().Set("Location", f.URL+"/elsewhere")
+				w.WriteHeader(status)
+				must(io.WriteString(w, body))
+			})
+			requireError(t, f.list(), want)
+		}
+	}
+}
+
+func TestPrefixMayHaveAnyCharacter(t *testing.T) {
+	b := must(open(newFixture(t).context(), location+"/a b+c%20&ü", defaultTiming))
+	must(0, b.upload("parts/x", io.NewSectionReader(strings.NewReader("x"), 0, 1)))
+	if names := must(b.List("parts")); len(names) != 1 || must(b.Size("parts/x")) != 1 {
+		t.Errorf("the parts are %q", names)
+	}
 }
 
 func TestEveryRequestMayFailInEveryWay(t *testing.T) {
@@ -49,14 +120,14 @@ func TestMultipartUploadsAreFinishedOrAborted(t *testing.T) {
 	f := newFixture(t)
 	b, part, value := f.bucket(), "parts/"+strings.Repeat("a", 64), random(chunkBytes+1)
 	for _, key := range []string{"shop/" + part, "shop/nested/" + part} {
-		must(b.client.NewMultipartUpload(t.Context(), b.name, key, minio.PutObjectOptions{}))
+		must(b.client.CreateMultipartUpload(t.Context(), &awss3.CreateMultipartUploadInput{Bucket: &b.name, Key: &key}))
 	}
 	for _, step := range []string{"POST uploads", "PUT chunks", "POST chunks"} {
 		reached := f.at(step, 1, locals3.Faults[2])
 		if _, err := f.backUp(value); err != nil || !reached() {
 			t.Fatalf("the reply to %s is lost: %v", step, err)
 		}
-		if left := must(b.client.ListMultipartUploads(t.Context(), b.name, "", "", "", "", 10)).Uploads; len(left) != 1 || left[0].Key != "shop/nested/"+part {
+		if left := must(b.client.ListMultipartUploads(t.Context(), &awss3.ListMultipartUploadsInput{Bucket: &b.name})).Uploads; len(left) != 1 || aws.ToString(left[0].Key) != "shop/nested/"+part {
 			t.Errorf("after %s, the uploads %v are left", step, left)
 		}
 	}
@@ -111,7 +182,10 @@ func TestHostileListingsEnd(t *testing.T) {
 			must(fmt.Fprintf(w, "<L><Name>b</Name><IsTruncated>true</IsTruncated><NextContinuationToken>%x</NextContinuationToken></L>", random(8)))
 		},
 		"too large": func(w io.Writer, _ *http.Request) { _, _ = io.WriteString(w, "<L>"+strings.Repeat(" ", maxResponse)) },
-		"stalled":   func(_ io.Writer, r *http.Request) { <-r.Context().Done() },
+		"malformed": func(w io.Writer, _ *http.Request) {
+			_, _ = io.WriteString(w, "<L>"+strings.Repeat("<a>", maxResponse/4))
+		},
+		"stalled": func(_ io.Writer, r *http.Request) { <-r.Context().Done() },
 		"has stalled": func(w io.Writer, r *http.Request) {
 			w.(http.Flusher).Flush()
 			<-r.Context().Done()

@@ -10,7 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/internal/test/allocs"
@@ -34,16 +35,13 @@ func TestProfileNamesTheServer(t *testing.T) {
 	writeFile("AWS_CONFIG_FILE", "[default]\nendpoint_url = http://127.0.0.1:1/\n[profile b]\nregion = north\nservices = own\n[services own]\ns3 =\n  endpoint_url = https://127.0.0.1:2\n")
 	for profile, want := range map[string]string{"": "http://127.0.0.1:1 us-east-1", "b": "https://127.0.0.1:2 north"} {
 		t.Setenv("AWS_PROFILE", profile)
-		if c := must(f.config()); c.endpoint.String()+" "+c.region != want {
-			t.Errorf("profile %q gives %+v, want %s", profile, c, want)
+		if c := must(f.config()); c.store.url.String()+" "+c.store.region != want {
+			t.Errorf("profile %q gives %+v, want %s", profile, c.store, want)
 		}
 	}
 	t.Setenv("AWS_ENDPOINT_URL", "http://user:"+locals3.SecretKey+"@127.0.0.1:1")
 	_, err := f.config()
 	requireError(t, err, "does not have the form")
-	writeFile("AWS_CONFIG_FILE", "[default]\n"+locals3.SecretKey+"\n")
-	_, err = f.config()
-	requireError(t, err, "has a line that is neither")
 }
 
 func TestAWSIsNoFallback(t *testing.T) {
@@ -74,42 +72,43 @@ func TestCredentialsFromAFile(t *testing.T) {
 	f.unset("AWS_ACCESS_KEY_ID")
 	must(0, f.list())
 	writeFile("AWS_SHARED_CREDENTIALS_FILE", "[default]\naws_access_key_id = a#b;c # comment\naws_secret_access_key = d#e\n")
-	if v := must(must(f.config()).credentials.Retrieve()); v.AccessKeyID != "a#b;c" || v.SecretAccessKey != "d#e" {
+	if v := must(must(f.config()).credentials.Retrieve(t.Context())); v.AccessKeyID != "a#b;c" || v.SecretAccessKey != "d#e" {
 		t.Errorf("the keys are read as %q and %q", v.AccessKeyID, v.SecretAccessKey)
 	}
 	writeFile("AWS_SHARED_CREDENTIALS_FILE", "[default]\naws_secret_access_key "+locals3.SecretKey+"\n")
-	requireError(t, f.list(), "malformed")
+	requireError(t, f.list(), "found no complete S3 credentials")
 }
 
-// Opening a bucket sends nothing.
-func TestUnknownRegionOfAWSIsRefused(t *testing.T) {
-	f := newFixture(t)
-	f.unset("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3")
-	for region, known := range map[string]bool{"us-east-1": true, "eu-west-1": true, "cn-north-1": true, "xx-north-9": false} {
-		t.Setenv("AWS_REGION", region)
-		if _, err := open(t.Context(), "s3://backups", defaultTiming); (err == nil) != known {
-			t.Errorf("%s: %v", region, err)
-		}
+// recorder is a transport that sends nothing.
+type recorder struct{ request *http.Request }
+
+func (r *recorder) RoundTrip(request *http.Request) (*http.Response, error) {
+	r.request = request
+	return nil, errTooLarge
+}
+
+// firstRequest returns the request with which a command would read the object x.
+func (f *fixture) firstRequest(bucket string) *http.Request {
+	c, r := must(f.config()), new(recorder)
+	if _, err := c.store.newClient(bucket, c.credentials, r).GetObject(f.t.Context(), &awss3.GetObjectInput{Bucket: &bucket, Key: new("x")}); r.request == nil {
+		f.t.Fatal(err)
 	}
+	return r.request
 }
 
-// It only signs URLs, and sends no request.
-func TestEndpointOfAnUnknownRegionIsUsedOrRefused(t *testing.T) {
-	const host = "s3.xx-north-9.amazonaws.com"
-	for _, region := range []string{"xx-north-9", ""} { // the library also reads it from the endpoint
+func TestEndpointOfAWSNamesTheRegion(t *testing.T) {
+	for host, region := range map[string]string{"s3.eu-west-1.amazonaws.com": "eu-west-1", "s3-us-gov-west-1.amazonaws.com": "us-gov-west-1",
+		"s3-fips.us-west-2.amazonaws.com": "us-west-2", "bucket.vpce-1a.s3.eu-west-1.vpce.amazonaws.com": "eu-west-1",
+		"s3.xx-north-9.amazonaws.com": "xx-north-9", "s3.amazonaws.com": "us-east-1", "s3-own.eu-west-1.elb.amazonaws.com": "us-east-1"} {
 		f := newFixture(t)
-		f.unset("AWS_ENDPOINT_URL_S3")
+		f.unset("AWS_ENDPOINT_URL_S3", "AWS_REGION")
 		t.Setenv("AWS_ENDPOINT_URL", "https://"+host)
-		t.Setenv("AWS_REGION", region)
-		if u := must(f.bucket().client.PresignedGetObject(t.Context(), locals3.Bucket, "x", time.Minute, nil)); u.Host != locals3.Bucket+"."+host {
-			t.Errorf("with the region %q, requests go to %s", region, u.Host)
+		if r := f.firstRequest("backups.example"); !strings.Contains(r.Header.Get("Authorization"), "/"+region+"/s3/") || r.URL.Path != "/backups.example/x" {
+			t.Errorf("%s gives %s with %s", host, r.URL, r.Header.Get("Authorization"))
 		}
-		_, err := open(t.Context(), "s3://backups.example", defaultTiming)
-		requireError(t, err, "without a dot")
 	}
 }
 
-// It only signs URLs, and sends no request.
 func TestSettingsChooseTheHost(t *testing.T) {
 	for _, c := range []struct{ profile, want, warning string }{
 		{"endpoint_url = https://store.invalid\n", "store.invalid/backups/x", ""},
@@ -118,22 +117,24 @@ func TestSettingsChooseTheHost(t *testing.T) {
 		{"endpoint_url = https://store.invalid\ns3 =\n  max_bandwidth = 1MB/s\n", "store.invalid/backups/x", `"max_bandwidth"`},
 		{"s3 =\n  addressing_style = path\n  use_dualstack_endpoint = false\n  signature_version = s3v4\n", "s3.us-east-1.amazonaws.com/backups/x", ""},
 		{"endpoint_url = https://store.invalid\ns3 =\n  addressing_style = host\n", "store.invalid/backups/x", "addressing_style is ignored"},
+		{"endpoint_url = https://store.invalid\n[profile b]\ns3 =\n  addressing_style = virtual\n", "store.invalid/backups/x", ""},
+		{"endpoint_url = https://store.invalid\nuse_fips_endpoint = true\nuse_dualstack_endpoint = true\n", "store.invalid/backups/x", ""},
 		{"use_dualstack_endpoint = false\n", "backups.s3.us-east-1.amazonaws.com/x", ""},
 		{"s3 =\n  use_accelerate_endpoint = true\n", "backups.s3-accelerate.amazonaws.com/x", ""},
 		{"use_fips_endpoint = true\n", "backups.s3-fips.us-east-1.amazonaws.com/x", ""},
 		{"endpoint_url = https://store.invalid\nignore_configured_endpoint_urls = true\n", "backups.s3.dualstack.us-east-1.amazonaws.com/x", ""},
 		{"region = cn-north-1\nuse_fips_endpoint = true\n", "backups.s3.dualstack.cn-north-1.amazonaws.com.cn/x", ""},
 		{"region = eu-west-1\nendpoint_url = https://s3.amazonaws.com\n", "backups.s3.dualstack.eu-west-1.amazonaws.com/x", ""},
-		{"region = xx-north-9\nendpoint_url = https://s3.xx-north-9.amazonaws.com\n", "backups.s3.xx-north-9.amazonaws.com/x", ""},
-		{"region = cn-north-9\n", "backups.s3.cn-north-9.amazonaws.com.cn/x", ""},
+		{"region = xx-north-9\nendpoint_url = https://s3.xx-north-9.amazonaws.com\n", "backups.s3.dualstack.xx-north-9.amazonaws.com/x", ""},
+		{"region = cn-north-9\n", "backups.s3.dualstack.cn-north-9.amazonaws.com.cn/x", ""},
 		{"endpoint_url = https://oss-cn-hangzhou.aliyuncs.com\n", "backups.oss-cn-hangzhou.aliyuncs.com/x", ""},
 		{"endpoint_url = https://storage.googleapis.com\n", "backups.storage.googleapis.com/x", ""},
 		{"region = my_region\nendpoint_url = https://store.invalid\n", "store.invalid/backups/x", ""},
 	} {
 		f := newFixture(t)
 		f.unset("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "AWS_REGION")
-		writeFile("AWS_CONFIG_FILE", "[default]\nregion = us-east-1\n"+c.profile) // without a region, the library would ask for it
-		if u := must(f.bucket().client.PresignedGetObject(t.Context(), locals3.Bucket, "x", time.Minute, nil)); u.Host+u.Path != c.want {
+		writeFile("AWS_CONFIG_FILE", "[default]\nregion = us-east-1\n"+c.profile)
+		if u := f.firstRequest(locals3.Bucket).URL; u.Host+u.Path != c.want {
 			t.Errorf("%q gives %s, want %s", c.profile, u.Host+u.Path, c.want)
 		}
 		f.requireWarning(c.warning)

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	awsretry "github.com/aws/aws-sdk-go-v2/aws/retry"
+	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
-	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/tagma-db/tagma/internal/base/input"
 )
@@ -39,14 +39,14 @@ func (e *credentialError) cause() string {
 		return file.Error()
 	} else if limit, ok := errors.AsType[input.LimitError](e.err); ok {
 		return "what it provides is larger than " + input.Size(int(limit))
-	} else if fault, ok := errors.AsType[processError](e.err); ok {
-		return fault.Error()
+	} else if errors.Is(e.err, errProcessHangs) {
+		return errProcessHangs.Error()
 	} else if exit, ok := errors.AsType[*exec.ExitError](e.err); ok {
 		return "the command has ended with " + exit.Error()
 	} else if start, ok := errors.AsType[*exec.Error](e.err); ok {
 		return start.Error()
 	}
-	switch code, status := e.answer(); {
+	switch code, status := answerIn(e.err); {
 	case code != "":
 		return fmt.Sprintf("%s answers %.60q (HTTP %d)", service, code, status)
 	case status >= http.StatusMultipleChoices:
@@ -54,25 +54,17 @@ func (e *credentialError) cause() string {
 	case e.timedOut():
 		return service + " does not answer"
 	}
+	if errors.As(e.err, new(*processcreds.ProviderError)) {
+		return `what it provides is invalid: it must be JSON with "Version": 1, AccessKeyId and SecretAccessKey, and any Expiration in RFC 3339`
+	}
 	return "what it provides is invalid or has expired"
-}
-
-// answer returns the code and the status with which a service has refused, or their zero values.
-func (e *credentialError) answer() (code string, status int) {
-	if refusal, ok := errors.AsType[smithy.APIError](e.err); ok {
-		code = refusal.ErrorCode()
-	}
-	if response, ok := errors.AsType[*smithyhttp.ResponseError](e.err); ok {
-		status = response.HTTPStatusCode()
-	}
-	return code, status
 }
 
 func (e *credentialError) timedOut() bool { return errors.Is(e.err, context.DeadlineExceeded) }
 
 // transient follows AWS's tools, and adds the codes with which STS asks for a retry.
 func (e *credentialError) transient() bool {
-	code, status := e.answer()
+	code, status := answerIn(e.err)
 	if _, local := errors.AsType[*fs.PathError](e.err); local || untrusted(e.err) || errors.As(e.err, new(input.LimitError)) {
 		return false
 	}

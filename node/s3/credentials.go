@@ -1,213 +1,238 @@
 package s3
 
-// The settings may name several sources of credentials, and some of them may be stale. Released
-// builds differ in which they take: v0.5 takes one, much as AWS's SDK does, while v0.4 ignores roles
-// and tries the others in turn. So that the settings of both work, and no third account is used, a command
-// takes the keys in variables and nothing else, or tries these in order:
-//
-//  1. the preferred source, which is that of v0.5, such as the profile's role;
-//  2. the fallbacks, which are those of v0.4: the profile's own keys, SSO session or credential_process,
-//     and then the web identity in variables, or else the metadata service if that is allowed.
-//
-// It warns of each source that fails, and stays with the first that provides credentials. For
-// example, a profile with keys and a role_arn that STS refuses uses those keys, with a warning.
+// The SDK's loader chooses one source of credentials, and a command fails if that source does. As the loader
+// builds a provider, it calls the function that adjusts its options. So these functions learn which source it has
+// chosen before any request is sent, and can refuse one that the user has not allowed. For example, with no keys
+// and no profile the loader ends at the instance's role, and chain.instance refuses that unless
+// AWS_EC2_METADATA_DISABLED is false.
 
 import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
+	"io"
+	"io/fs"
+	"net/http"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/logincreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/ssocreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
+	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
+	"github.com/aws/smithy-go/logging"
+	"github.com/aws/smithy-go/middleware"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/tagma-db/tagma/internal/base/input"
 )
-
-const refreshMargin = time.Minute // before credentials expire
-
-// source is a place that the settings name for credentials. The zero value is none.
-type source struct {
-	name     string // for errors
-	provider aws.CredentialsProvider
-	err      error // in place of a provider, if the settings already show that it cannot work
-}
-
-func (s source) absent() bool { return s.provider == nil && s.err == nil }
-
-func cached(provider aws.CredentialsProvider) aws.CredentialsProvider {
-	return aws.NewCredentialsCache(provider, func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = refreshMargin })
-}
-
-// selection says which of a profile's sources a command may use.
-type selection int
 
 const (
-	allSources selection = iota
-	onlyPreferred
-	onlyFallbacks
+	refreshMargin = time.Minute // before credentials expire
+
+	ssoName  = "the profile's SSO session"
+	roleName = "the profile's role_arn"
 )
 
-// chooseCredentials sends no request.
-func (c config) chooseCredentials(ctx context.Context, which selection, t timing) (*credentialChain, error) {
-	chain := &credentialChain{ctx: ctx, timing: t}
-	listed := sources{c, ctx, t}.inOrder(which)
-	first := slices.IndexFunc(listed, func(s source) bool { return s.err == nil })
-	if first < 0 {
-		return nil, listed[0].err
+// chain adjusts the providers that the SDK's loader builds.
+type chain struct {
+	config
+	ctx    context.Context // of the command
+	stall  time.Duration
+	client *awshttp.BuildableClient
+	origin *awsconfig.SharedConfig // the last profile of a chain of source_profile
+
+	name    string // of the source, for errors
+	assumes bool   // the source's credentials are used to assume a role
+	refusal error  // the first reason not to use the source
+}
+
+// loadCredentials sends no request.
+func loadCredentials(ctx context.Context, c config, t timing) (aws.CredentialsProvider, error) {
+	if !c.env.Credentials.HasKeys() && os.Getenv("AWS_ACCESS_KEY_ID")+os.Getenv("AWS_SECRET_ACCESS_KEY") != "" {
+		// Half a key must not select another account.
+		return nil, inaccessible("set both variables, or neither", "found no complete S3 credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	} else if c.env.Credentials.HasKeys() && c.profile.RoleARN != "" {
+		warn(ctx, "unset the variable to assume the role", "the profile's role_arn is not used, because AWS_ACCESS_KEY_ID takes precedence")
 	}
-	for _, s := range listed[:first] {
-		warnOf(ctx, "using "+listed[first].name, s.err)
+	ch := &chain{config: c, ctx: ctx, stall: t.stall, origin: &c.profile}
+	for ch.origin.Source != nil {
+		ch.origin = ch.origin.Source
 	}
-	for _, s := range listed[first:] {
-		if s.err == nil && !slices.ContainsFunc(chain.sources, func(earlier source) bool { return earlier.name == s.name }) {
-			chain.sources = append(chain.sources, source{name: s.name, provider: cached(s.provider)})
+	ch.client = awshttp.NewBuildableClient().WithTimeout(t.stall).WithTransportOptions(func(t *http.Transport) {
+		if c.authorities != nil {
+			t.TLSClientConfig.RootCAs = c.authorities.Clone() // the loader adds to it
+		}
+	})
+	loaded, err := awsconfig.LoadDefaultConfig(ctx, ch.options)
+	if errors.As(err, new(awsconfig.AssumeRoleTokenProviderNotSetError)) {
+		return nil, inaccessible("put temporary keys in AWS's variables, for example with `aws configure export-credentials`",
+			"the profile has mfa_serial, and Tagma cannot ask for a code")
+	} else if err != nil {
+		return nil, cmp.Or(ch.refusal, invalidSetting(err))
+	}
+	provider := ch.adjusted(loaded.Credentials)
+	if ch.assumes {
+		ch.name = strings.TrimPrefix(ch.name+" and "+roleName, " and ")
+	}
+	limit := 3 * t.stall
+	if strings.Contains(ch.name, processName) {
+		limit += processStalls * t.stall
+	}
+	return source{cmp.Or(ch.name, "the profile"), provider, limit}, ch.refusal
+}
+
+func (c *chain) options(o *awsconfig.LoadOptions) error {
+	o.SharedConfigFiles, o.SharedCredentialsFiles = c.configFile.paths, c.credentialsFile.paths
+	o.Region, o.HTTPClient = c.store.region, c.client
+	o.Logger = logging.Nop{}                                   // it would print the answers of a source
+	o.Retryer = func() aws.Retryer { return aws.NopRetryer{} } // timing.retry repeats the whole retrieval
+	o.APIOptions = append(o.APIOptions, limitResponse)
+	o.DefaultsModeOptions.Mode = aws.DefaultsModeLegacy // the mode "auto" asks the metadata service for the region
+	if !c.allowsMetadata() {
+		o.EC2IMDSClientEnableState = imds.ClientDisabled
+	}
+	if c.caBundle != "" {
+		o.CustomCABundle = strings.NewReader(c.caBundle)
+	}
+	own := c.profile.Credentials.HasKeys() || c.profile.SSORoleName != "" || c.profile.CredentialProcess != ""
+	if own && c.env.WebIdentityTokenFilePath != "" && !c.env.Credentials.HasKeys() {
+		warn(c.ctx, "remove one of them", "AWS_WEB_IDENTITY_TOKEN_FILE is not used while profile %q provides credentials; AWS's tools would use it", c.profile.Profile)
+		o.SharedConfigProfile = c.profile.Profile // the loader prefers a profile that its caller names
+	}
+	o.CredentialsCacheOptions = refreshEarly
+	o.EC2RoleCredentialOptions, o.EndpointCredentialOptions = c.instance, c.container
+	o.AssumeRoleCredentialOptions, o.WebIdentityRoleCredentialOptions, o.SSOProviderOptions = c.role, c.webIdentity, c.sso
+	return nil
+}
+
+func refreshEarly(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = refreshMargin }
+
+func (c *chain) refuse(err error) { c.refusal = cmp.Or(c.refusal, err) }
+
+func (c *chain) allowsMetadata() bool { return c.env.EC2IMDSClientEnableState == imds.ClientEnabled }
+
+func (c *chain) useMetadata(name string) {
+	if c.name = name; !c.allowsMetadata() {
+		c.refuse(inaccessible("set both variables or AWS_PROFILE, or allow the role of an instance or container with AWS_EC2_METADATA_DISABLED=false",
+			"found no complete S3 credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or in profile %q of AWS's config and credentials files", c.profile.Profile))
+	}
+}
+
+func (c *chain) instance(*ec2rolecreds.Options) { c.useMetadata("the instance metadata service") }
+
+func (c *chain) container(o *endpointcreds.Options) {
+	c.useMetadata("the container's credential endpoint")
+	o.HTTPClient = c.client
+	if path := os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"); path != "" {
+		o.AuthorizationTokenProvider = tokenFile(path)
+		if _, err := tokenFile(path).GetToken(); err != nil { // the provider would drop the cause
+			c.refuse((&credentialError{c.name, err}).explain())
 		}
 	}
-	return chain, nil
 }
 
-// inOrder returns at least one source.
-func (s sources) inOrder(which selection) []source {
-	p, missing := s.profile, source{err: s.missingProfile()}
-	if keys := keysInVariables(); keys.HasKeys() {
-		if p.text("role_arn") != "" {
-			warn(s.ctx, "unset the variable to assume the role", "the profile's role_arn is not used, because AWS_ACCESS_KEY_ID takes precedence")
+func (c *chain) sso(*ssocreds.Options) {
+	c.name = ssoName
+	c.checkCache(ssocreds.StandardCachedTokenFilepath(cmp.Or(c.origin.SSOSessionName, c.origin.SSOStartURL)))
+}
+
+// checkCache refuses a cached token that is unreadable or too large. The provider reports a missing one.
+func (c *chain) checkCache(path string, err error) {
+	if err == nil {
+		_, err = readForSDK(path)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.refuse((&credentialError{c.name, err}).explain())
+	}
+}
+
+// role and webIdentity are each called twice, the first time without a client, so that the loader can check the options.
+func (c *chain) role(o *stscreds.AssumeRoleOptions) {
+	if client, built := o.Client.(*sts.Client); built {
+		c.assumes, o.Client = true, sts.New(client.Options(), c.adjustSTS)
+	}
+}
+
+func (c *chain) webIdentity(o *stscreds.WebIdentityRoleOptions) {
+	client, built := o.Client.(*sts.Client)
+	if !built {
+		o.RoleARN = cmp.Or(o.RoleARN, "none") // only for that check: the STS of other stores may need no role
+		return
+	}
+	c.name = "the web identity"
+	if path, isFile := o.TokenRetriever.(stscreds.IdentityTokenFile); isFile {
+		o.TokenRetriever = tokenFile(path)
+	}
+	o.Client = sts.New(client.Options(), c.adjustSTS, func(o *sts.Options) {
+		if o.BaseEndpoint != nil { // the request is not signed, and the SDK refuses some regions of other stores
+			o.Region = defaultRegion
 		}
-		return present(missing, static("AWS_ACCESS_KEY_ID", keys))
-	} else if os.Getenv("AWS_ACCESS_KEY_ID")+os.Getenv("AWS_SECRET_ACCESS_KEY") != "" { // half a key must not select another account
-		return []source{{err: inaccessible("set both variables, or neither", "found no complete S3 credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")}}
-	}
-	token := os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE")
-	var last source
-	if token == "" {
-		last = s.metadata()
-	} else {
-		last = s.webIdentity("the web identity", token, os.Getenv("AWS_ROLE_ARN"), os.Getenv("AWS_ROLE_SESSION_NAME"))
-	}
-	preferred, own := source{err: s.files.unreadable}, source{}
-	if s.files.unreadable == nil { // or else it might override anything in the config file
-		preferred, own = s.preferred(last, token != ""), s.own(s.withInherited(p))
-	}
-	switch which {
-	case onlyPreferred:
-		return present(preferred, last)[:1]
-	case onlyFallbacks:
-		return present(own, last)
-	}
-	return present(preferred, own, last)
+	})
 }
 
-// preferred returns the source that v0.5 takes, if any. last is the web identity in variables, or the metadata service.
-func (s sources) preferred(last source, isWebIdentity bool) source {
-	p := s.profile
-	assumed, own := s.login(p), s.own(p)
-	if p.text("role_arn") != "" {
-		assumed = s.role(p, nil)
+// adjustSTS keeps another provider's keys and tokens from AWS. The loader gives STS only an endpoint of its own.
+func (c *chain) adjustSTS(o *sts.Options) {
+	o.Credentials = c.adjusted(o.Credentials)
+	if o.BaseEndpoint = optional(c.configuredEndpoint(c.ctx, sts.ServiceID)); o.BaseEndpoint != nil {
+		o.EndpointOptions = sts.EndpointResolverOptions{} // the SDK refuses FIPS and dual stack beside an endpoint
+	} else if !c.store.isAWS() {
+		c.refuse(inaccessible("set AWS_ENDPOINT_URL_STS", "a role or a web identity needs the STS endpoint of this store, which is not AWS"))
 	}
-	restsOnAnother := p.text("role_arn") != "" && p.text("source_profile") != "" && assumed.err == nil
-	switch err := s.missingProfile(); {
-	case err != nil:
-		return source{err: err}
-	case isWebIdentity && (own.absent() || restsOnAnother):
-		return last
-	case isWebIdentity && own.err == nil:
-		warn(s.ctx, "remove one of them", "AWS_WEB_IDENTITY_TOKEN_FILE is not used while profile %q provides credentials; AWS's tools would use it", p.name)
-	}
-	if named := present(assumed, own, incomplete(p)); len(named) > 0 {
-		return named[0]
-	} else if last.err == nil {
-		return last
-	}
-	return source{}
 }
 
-func keysInVariables() aws.Credentials {
-	return aws.Credentials{AccessKeyID: cmp.Or(os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_ACCESS_KEY")),
-		SecretAccessKey: cmp.Or(os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SECRET_KEY")), SessionToken: os.Getenv("AWS_SESSION_TOKEN")}
-}
-
-func present(list ...source) []source { return slices.DeleteFunc(list, source.absent) }
-
-// incomplete explains a profile that has only a part of a source.
-func incomplete(p profile) source {
-	const next = "complete the profile, or remove that setting"
-	if p.text(keyID)+p.text(secretKey) != "" {
-		return source{err: inaccessible(next, "profile %q has only one of %s and %s", p.name, keyID, secretKey)}
-	}
-	for _, key := range []string{"source_profile", "credential_source", "web_identity_token_file"} {
-		if p.text(key) != "" && p.text("role_arn") == "" {
-			return source{err: inaccessible(next, "profile %q has %s, but no role_arn", p.name, key)}
-		}
-	}
-	return source{}
-}
-
-// withInherited gives an existing profile "a.b" the settings of profile "a" that it lacks, as v0.4 does.
-func (s sources) withInherited(p profile) profile {
-	for name := p.name; p.section != nil && strings.Contains(name, "."); {
-		name = name[:strings.LastIndex(name, ".")]
-		if merged := s.files.profile(name).section; merged != nil {
-			maps.Copy(merged, p.section)
-			p.section = merged
-		}
+// adjusted handles the providers whose options the loader does not expose.
+func (c *chain) adjusted(p aws.CredentialsProvider) aws.CredentialsProvider {
+	switch {
+	case aws.IsCredentialsProvider(p, (*processcreds.Provider)(nil)):
+		c.name = processName
+		return aws.NewCredentialsCache(process{c.ctx, c.origin.CredentialProcess, processStalls * c.stall}, refreshEarly)
+	case aws.IsCredentialsProvider(p, (*logincreds.Provider)(nil)):
+		c.name = "the profile's login_session"
+		c.checkCache(logincreds.StandardCachedTokenFilepath(c.origin.LoginSession, os.Getenv("AWS_LOGIN_CACHE_DIRECTORY")))
 	}
 	return p
 }
 
-// credentialChain gives the S3 client the credentials of its first source that works. It never
-// falls back to anonymous requests. The client serializes the calls.
-type credentialChain struct {
-	timing
-	ctx     context.Context // of the command
-	sources []source        // at least one, in the order to try; only one after a success
-}
-
-// IsExpired always holds, because each provider has its cache.
-func (c *credentialChain) IsExpired() bool { return true }
-
-func (c *credentialChain) Retrieve() (credentials.Value, error) {
-	return c.RetrieveWithCredContext(nil)
-}
-
-func (c *credentialChain) RetrieveWithCredContext(*credentials.CredContext) (v credentials.Value, err error) {
-	for len(c.sources) > 1 {
-		v, err = c.insist()
-		failure, failed := errors.AsType[*credentialError](err)
-		if !failed || c.ctx.Err() != nil {
-			return v, err
+// limitResponse bounds what the SDK reads from a source of credentials.
+func limitResponse(stack *middleware.Stack) error {
+	return stack.Deserialize.Add(middleware.DeserializeMiddlewareFunc("LimitResponse", func(ctx context.Context,
+		in middleware.DeserializeInput, next middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
+		out, metadata, err := next.HandleDeserialize(ctx, in)
+		if response, ok := out.RawResponse.(*smithyhttp.Response); ok && err == nil {
+			response.Body = struct {
+				io.Reader
+				io.Closer
+			}{input.Limit(response.Body, maxResponse), response.Body}
 		}
-		c.sources = c.sources[1:]
-		warnOf(c.ctx, "using "+c.sources[0].name, failure.explain())
-	}
-	return c.askFirst() // the request that needs the credentials is retried
+		return out, metadata, err
+	}), middleware.After)
 }
 
-// insist retries the first source, because an outage of a second must not change the account.
-func (c *credentialChain) insist() (v credentials.Value, err error) {
-	err = c.retry(c.ctx, func() (err error) {
-		v, err = c.askFirst()
-		return err
-	})
-	return v, err
+// source bounds the wait for a provider, and turns its failure into a credentialError.
+type source struct {
+	name     string
+	provider aws.CredentialsProvider
+	limit    time.Duration
 }
 
-func (c *credentialChain) askFirst() (credentials.Value, error) {
-	s, limit := c.sources[0], 3*c.stall
-	if strings.Contains(s.name, processName) {
-		limit += processStalls * c.stall
-	}
-	ctx, cancel := context.WithTimeout(c.ctx, limit)
+func (s source) Retrieve(ctx context.Context) (aws.Credentials, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.limit)
 	defer cancel()
-	v, err := s.provider.Retrieve(ctx)
-	if err == nil && !v.HasKeys() {
+	keys, err := s.provider.Retrieve(ctx)
+	if err == nil && !keys.HasKeys() {
 		err = errors.New("no keys")
 	}
 	if err != nil {
-		return credentials.Value{}, &credentialError{s.name, err}
+		return aws.Credentials{}, &credentialError{s.name, err}
 	}
-	c.sources = c.sources[:1]
-	return credentials.Value{AccessKeyID: v.AccessKeyID, SecretAccessKey: v.SecretAccessKey, SessionToken: v.SessionToken, SignerType: credentials.SignatureV4}, nil
+	return keys, nil
 }

@@ -13,7 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials/ssocreds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"github.com/tagma-db/tagma/internal/lab/locals3"
 )
@@ -123,27 +125,33 @@ func TestRoleOfAProfileIsAssumed(t *testing.T) {
 	}
 }
 
-// It sends no request, which would go to AWS if the test failed.
+// stsOptions returns the settings of a client for STS, and sends no request.
+func (f *fixture) stsOptions(o sts.Options) sts.Options {
+	(&chain{config: must(f.config()), ctx: f.t.Context()}).adjustSTS(&o)
+	return o
+}
+
 func TestSTSIsAtTheConfiguredEndpoint(t *testing.T) {
 	f := newFixture(t)
 	f.unset("AWS_ENDPOINT_URL_STS")
 	writeFile("AWS_CONFIG_FILE", "[default]\nendpoint_url = http://127.0.0.1:1\n")
 	for _, want := range []string{f.URL, "http://127.0.0.1:1"} {
-		if got := must(sources{config: must(f.config())}.sts("")).BaseEndpoint; got == nil || *got != want {
+		if got := f.stsOptions(sts.Options{}).BaseEndpoint; got == nil || *got != want {
 			t.Errorf("STS is at %v, want %s", got, want)
 		}
 		f.unset("AWS_ENDPOINT_URL")
 	}
 	writeFile("AWS_CONFIG_FILE", "[default]\nendpoint_url = https://s3.eu-west-1.amazonaws.com\n")
-	if got := must(f.config()).configuredEndpoint("sts"); got != "" {
-		t.Errorf("STS is at %s, which serves only S3", got)
+	variant := sts.EndpointResolverOptions{UseFIPSEndpoint: aws.FIPSEndpointStateEnabled}
+	if o := f.stsOptions(sts.Options{EndpointOptions: variant}); o.BaseEndpoint != nil || o.EndpointOptions.UseFIPSEndpoint != variant.UseFIPSEndpoint {
+		t.Errorf("AWS's STS is at %v with %+v", o.BaseEndpoint, o.EndpointOptions)
 	}
 }
 
 var keysAsJSON = fmt.Sprintf(`{"Version": 1, "Code": "Success", "AccessKeyId": %q, "SecretAccessKey": %q, "Expiration": "2999-01-01T00:00:00Z"}`, locals3.AccessKey, locals3.SecretKey)
 
 func TestMetadataIsAskedOnlyOnRequest(t *testing.T) {
-	for _, source := range []string{"instance", "container", "role"} {
+	for _, source := range []string{"instance", "container", "role", "role of a container", "role without a source"} {
 		f, calls := withSource(t, func(w http.ResponseWriter, r *http.Request, _ int64) {
 			w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "300")
 			if locals3.IsSTS(r) {
@@ -160,9 +168,15 @@ func TestMetadataIsAskedOnlyOnRequest(t *testing.T) {
 			t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", f.URL+"/keys")
 		case "role":
 			profile += "role_arn = " + role + "\ncredential_source = Ec2InstanceMetadata\n"
+		case "role of a container":
+			t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", f.URL+"/keys")
+			profile += "role_arn = " + role + "\nsource_profile = b\n[profile b]\nrole_arn = " + role + "\ncredential_source = EcsContainer\n"
+		case "role without a source":
+			profile += "role_arn = " + role + "\n"
 		}
+		f.unset("AWS_REGION")
 		writeFile("AWS_CONFIG_FILE", profile)
-		for _, value := range []string{"", "true"} {
+		for _, value := range []string{"", "true", "0"} {
 			t.Setenv("AWS_EC2_METADATA_DISABLED", value)
 			if requireError(t, f.list(), "AWS_EC2_METADATA_DISABLED=false"); calls.Load() > 0 {
 				t.Errorf("%s: the service was asked with AWS_EC2_METADATA_DISABLED=%s", source, value)
@@ -170,6 +184,18 @@ func TestMetadataIsAskedOnlyOnRequest(t *testing.T) {
 		}
 		t.Setenv("AWS_EC2_METADATA_DISABLED", "false")
 		must(0, f.list())
+	}
+}
+
+func TestKeysAskNoMetadataServiceForTheRegion(t *testing.T) {
+	f, calls := withSource(t, func(http.ResponseWriter, *http.Request, int64) {})
+	f.unset("AWS_REGION")
+	writeFile("AWS_CONFIG_FILE", "[default]\ndefaults_mode = auto\n"+profileKeys)
+	for _, value := range []string{"", "false"} {
+		t.Setenv("AWS_EC2_METADATA_DISABLED", value)
+		if must(0, f.list()); calls.Load() > 0 {
+			t.Errorf("the service was asked with AWS_EC2_METADATA_DISABLED=%s", value)
+		}
 	}
 }
 

@@ -3,24 +3,23 @@
 //	import _ "github.com/tagma-db/tagma/node/s3"
 //
 // A backup's location may then be s3://BUCKET/PREFIX. The endpoint, region and credentials come from
-// AWS's environment variables and files; docs/reference/backups.md#s3 lists them. Whatever a
-// released build has accepted there works, as internal/test/compat/awscases checks.
+// AWS's environment variables and files; docs/reference/backups.md#s3 lists them.
 //
 // # Differences from AWS's tools
 //
-//   - A source of credentials that fails gives way to the next, with a warning (credentials.go). Keys in variables are
-//     the only source, even if one of the two is missing. A command fails if the store rejects its credentials.
-//   - If the profile that AWS_DEFAULT_PROFILE names has no credentials or no endpoint, the profile "default" is used, with
-//     its endpoint and without its role. AWS_PROFILE never gives way to another profile.
-//   - The metadata service is asked only with AWS_EC2_METADATA_DISABLED=false. For a store other than AWS, no token goes to AWS's STS by default.
-//   - A profile's own credentials take precedence over AWS_WEB_IDENTITY_TOKEN_FILE.
-//   - A role_arn may have source_profile, credential_source, web_identity_token_file or keys beside it, but not mfa_serial.
-//   - use_fips_endpoint and use_dualstack_endpoint apply if no endpoint is set. Below "s3 =", only addressing_style and
-//     use_accelerate_endpoint have an effect, and others such as max_bandwidth cause a warning. A setting that is not used, such as retry_mode, fails no command.
-//   - A credential_process runs with sh for up to 10 minutes. If that fails and the command has characters that are special
-//     to a shell, or if there is no shell, it is split at spaces and run again.
+// The SDK's package config reads the settings and chooses one source of credentials, with these changes:
+//
+//   - The role of an instance or a container is used only with AWS_EC2_METADATA_DISABLED=false (credentials.go).
+//     For a store other than AWS, no key or token goes to AWS's STS by default.
+//   - A command fails where the SDK would go on to another identity: with only one of the two keys in variables,
+//     with a missing profile in AWS_DEFAULT_PROFILE, and with a file that cannot be read.
+//   - A profile's own credentials take precedence over AWS_WEB_IDENTITY_TOKEN_FILE. A role may not have mfa_serial.
+//   - use_fips_endpoint and use_dualstack_endpoint apply if no endpoint is set. Below "s3 =", only addressing_style,
+//     use_accelerate_endpoint and use_dualstack_endpoint have an effect, and others such as max_bandwidth cause a warning.
+//   - A credential_process runs with sh for up to 10 minutes. If there is no shell, it is split at spaces.
 //   - At most 4 MiB are read of each file and of a credential_process, and 16 MiB of a service's answer.
-//   - max_attempts is ignored. Failed requests are retried for 13 s, and stalled ones for 1 to 17 minutes, depending on the
+//   - Uploads are checked with Content-MD5, whatever request_checksum_calculation says, because every store knows it.
+//   - max_attempts and retry_mode have no effect. Failed requests are retried for 13 s, and stalled ones for 1 to 17 minutes, depending on the
 //     size of the upload. A backup that has begun to write waits 10 minutes for a store that does not answer (outage.go).
 //
 // # The lock

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net/http"
 	"os"
 	"strings"
 	"sync"
@@ -16,7 +15,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/minio/minio-go/v7"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awsmiddleware "github.com/aws/aws-sdk-go-v2/aws/middleware"
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -114,7 +115,7 @@ func (l *lock) probe() {
 	switch err := l.write(l.ctx, l.self, ifMatch(`"`+strings.Repeat("0", 32)+`"`)); {
 	case err == nil:
 		warn(l.ctx, "use a store that enforces them, or never run two commands on this series at once",
-			"%s ignores the conditions of conditional puts, so the lock may admit a backup and a prune together", l.client.EndpointURL().Host)
+			"%s ignores the conditions of conditional puts, so the lock may admit a backup and a prune together", l.host)
 	case errors.Is(err, errNoConditions):
 		l.noteRenewal(err)
 	}
@@ -129,23 +130,23 @@ func (l *lock) current() (s lockState, err error) {
 }
 
 func (l *lock) read(ctx context.Context) (s lockState, _ error) {
-	body, info, header, err := l.client.GetObject(ctx, l.name, l.prefix+lockObject, minio.GetObjectOptions{})
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+	object, err := l.client.GetObject(ctx, &awss3.GetObjectInput{Bucket: &l.name, Key: l.key(lockObject)})
+	if refusalIn(err).code == noSuchKey {
 		return s, nil
 	} else if err != nil {
 		return s, err
 	}
-	raw, err := io.ReadAll(io.LimitReader(body, maxLockBytes))
+	raw, err := io.ReadAll(io.LimitReader(object.Body, maxLockBytes))
 	_ = json.Unmarshal(raw, &s.holder) // any other content expires too
-	if now, err := http.ParseTime(header.Get("Date")); err == nil {
-		s.age = now.Sub(info.LastModified) - time.Second // both are rounded
+	if now, known := awsmiddleware.GetServerTime(object.ResultMetadata); known && object.LastModified != nil {
+		s.age = now.Sub(*object.LastModified) - time.Second // both are rounded
 	}
-	s.etag = info.ETag
-	l.noteVersion(info)
-	return s, cmp.Or(err, body.Close())
+	s.etag = bareETag(object.ETag)
+	l.noteVersion(object)
+	return s, cmp.Or(err, object.Body.Close())
 }
 
-func ifMatch(etag string) headers { return headers{"If-Match": etag} }
+func bareETag(etag *string) string { return strings.Trim(aws.ToString(etag), `"`) }
 
 // replace writes the lock on the condition that it is still old.
 //
@@ -169,10 +170,10 @@ func (l *lock) replace(ctx context.Context, old lockState, h holder) error {
 	return err
 }
 
-func (l *lock) write(ctx context.Context, h holder, condition headers) error {
+func (l *lock) write(ctx context.Context, h holder, c condition) error {
 	raw, _ := json.Marshal(h) // it has only strings and numbers
-	err := l.put(ctx, lockObject, io.NewSectionReader(bytes.NewReader(raw), 0, int64(len(raw))), condition)
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+	err := l.put(ctx, lockObject, io.NewSectionReader(bytes.NewReader(raw), 0, int64(len(raw))), c)
+	if refusalIn(err).code == noSuchKey {
 		return errConflict
 	}
 	return err

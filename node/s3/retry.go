@@ -7,10 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"net/url"
 	"time"
-
-	"github.com/minio/minio-go/v7"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/flow"
@@ -64,7 +61,7 @@ func (b *bucket) do(verb, name string, request func() error) error {
 func (b *bucket) conclude(verb, name string, err error) error {
 	if err == nil || errors.Is(err, errConflict) {
 		return err
-	} else if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+	} else if refusalIn(err).code == noSuchKey {
 		return fs.ErrNotExist
 	}
 	return b.fail(b.explain(verb+" "+b.Path(name), err))
@@ -76,7 +73,7 @@ func (b *bucket) conclude(verb, name string, err error) error {
 // If only the read fails, the fault is the object's, and the result is a series.ReadError.
 func (b *bucket) fetch(name string, request func() error) error {
 	err := b.persist(request)
-	if minio.ToErrorResponse(err).Code == "InvalidObjectState" {
+	if refusalIn(err).code == "InvalidObjectState" {
 		return &series.ReadError{Reason: "is archived (InvalidObjectState)", Withheld: true}
 	}
 	if b.blameObject(err) != nil && b.answers() {
@@ -89,24 +86,21 @@ func (b *bucket) fetch(name string, request func() error) error {
 }
 
 func (b *bucket) answers() bool {
-	page, err := b.client.ListObjectsV2(b.name, b.prefix, "", "", "", 1)
-	return err == nil && page.Name != ""
+	_, err := b.listPage("", 1)
+	return err == nil
 }
 
 // blameObject describes a failed read as the fault of its object. It returns nil if the cause lies elsewhere.
 func (b *bucket) blameObject(err error) *series.ReadError {
-	r := minio.ToErrorResponse(err)
-	throttled := r.Code == "SlowDown" || r.StatusCode == http.StatusTooManyRequests
+	r := refusalIn(err)
+	throttled := r.code == "SlowDown" || r.status == http.StatusTooManyRequests
 	switch {
-	case err == nil, b.ctx.Err() != nil, throttled, r.Code == minio.NoSuchKey, errors.Is(err, errRangeIgnored), errors.As(err, new(*credentialError)):
+	case err == nil, b.ctx.Err() != nil, throttled, r.code == noSuchKey, errors.Is(err, errRangeIgnored), errors.As(err, new(*credentialError)):
 		return nil
-	case r.Code != "":
-		return &series.ReadError{Reason: fmt.Sprintf("cannot be read (the store answers %.60q, HTTP %d)", r.Code, r.StatusCode), Withheld: !transient(err)}
+	case r.code != "":
+		return &series.ReadError{Reason: fmt.Sprintf("cannot be read (the store answers %.60q, HTTP %d)", r.code, r.status), Withheld: !transient(err)}
 	}
-	if request, ok := errors.AsType[*url.Error](err); ok {
-		err = request.Err
-	}
-	return &series.ReadError{Reason: fmt.Sprintf("cannot be read (%.300v)", err)}
+	return &series.ReadError{Reason: fmt.Sprintf("cannot be read (%.300v)", causeIn(err))}
 }
 
 // fail ends the use of the bucket, and returns the first reason for that.
@@ -118,7 +112,8 @@ func (b *bucket) fail(err error) error {
 	return err
 }
 
-// retry replaces the library's retries, which do not cover a response that is cut short.
+// retry is used in place of the SDK's retries. Those cover neither a download that is cut short nor a step of several
+// requests, and they would hide that an earlier attempt of a refused write may have taken effect.
 func (t timing) retry(ctx context.Context, request func() error) error {
 	for left, pause := attempts, time.Duration(0); ; {
 		if err := remote.Pause(ctx, pause); err != nil {
@@ -139,14 +134,14 @@ func transient(err error) bool {
 	if source, ok := errors.AsType[*credentialError](err); ok {
 		return source.transient()
 	}
-	switch r := minio.ToErrorResponse(err); r.Code {
+	switch r := refusalIn(err); r.code {
 	case "":
 		return !errors.Is(err, series.ErrInaccessible) && !errors.Is(err, errConflict) && !errors.Is(err, errTooLarge) && !untrusted(err)
 	case "RequestTimeout", "SlowDown", "InternalError", "BadDigest", "IncompleteBody", "OperationAborted", "ConditionalRequestConflict":
 		return true
 	default:
-		return r.StatusCode >= 500 && r.StatusCode != http.StatusNotImplemented || r.StatusCode == http.StatusOK ||
-			r.StatusCode == http.StatusTooManyRequests || r.StatusCode == http.StatusRequestTimeout
+		return r.status >= 500 && r.status != http.StatusNotImplemented ||
+			r.status == http.StatusTooManyRequests || r.status == http.StatusRequestTimeout
 	}
 }
 
@@ -159,32 +154,30 @@ func (b *bucket) explain(action string, err error) error {
 	if source, ok := errors.AsType[*credentialError](err); ok {
 		return source.explain()
 	}
-	server := b.client.EndpointURL().Host
-	switch r := minio.ToErrorResponse(err); r.Code {
+	server := b.host
+	switch r := refusalIn(err); r.code {
 	case "":
-	case minio.NoSuchBucket:
+	case noSuchBucket:
 		return inaccessible("create it, or check its name and AWS_ENDPOINT_URL", "bucket %q does not exist at %s", b.name, server)
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken":
-		return inaccessible("check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or the profile", "%s rejects the credentials (%s)", server, r.Code)
-	case minio.AccessDenied:
-		return inaccessible("check them and the bucket's policy; if that demands server-side encryption, set TAGMA_S3_SSE", "%s does not allow these credentials to %s (%s)", server, action, r.Code)
-	case "AuthorizationHeaderMalformed", "PermanentRedirect", "InvalidRegion":
-		return inaccessible("set AWS_REGION to that of the bucket", "%s rejects the region (%s)", server, r.Code)
+		return inaccessible("check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or the profile", "%s rejects the credentials (%s)", server, r.code)
+	case accessDenied:
+		return inaccessible("check them and the bucket's policy; if that demands server-side encryption, set TAGMA_S3_SSE", "%s does not allow these credentials to %s (%s)", server, action, r.code)
+	case "AuthorizationHeaderMalformed", "PermanentRedirect", "MovedPermanently", "InvalidRegion":
+		return inaccessible("set AWS_REGION to that of the bucket", "%s rejects the region (%s)", server, r.code)
 	case "PathStyleDomainForbidden", "SecondLevelDomainForbidden":
-		return inaccessible(`set addressing_style = virtual below "s3 =" in AWS's profile`, "%s needs the bucket in the host name (%s)", server, r.Code)
+		return inaccessible(`set addressing_style = virtual below "s3 =" in AWS's profile`, "%s needs the bucket in the host name (%s)", server, r.code)
 	case "RequestTimeTooSkewed":
-		return inaccessible("correct this host's clock", "%s rejects the time (%s)", server, r.Code)
+		return inaccessible("correct this host's clock", "%s rejects the time (%s)", server, r.code)
 	default:
-		return inaccessible("check the store, and repeat the command", "cannot %s: %s answers %.60q (HTTP %d)", action, server, r.Code, r.StatusCode)
+		return inaccessible("check the store, and repeat the command", "cannot %s: %s answers %.60q (HTTP %d)", action, server, r.code, r.status)
 	}
 	if errors.Is(err, series.ErrInaccessible) {
 		return err
-	} else if request, ok := errors.AsType[*url.Error](err); ok {
-		err = request.Err
 	}
 	next := "check AWS_ENDPOINT_URL and the network, and repeat the command"
 	if untrusted(err) {
 		next = "check AWS_ENDPOINT_URL, or name the server's CA with AWS_CA_BUNDLE"
 	}
-	return inaccessible(next, "cannot %s at %s: %.300v", action, server, err)
+	return inaccessible(next, "cannot %s at %s: %.300v", action, server, causeIn(err))
 }

@@ -32,7 +32,7 @@ func TestBufferedUploadHasTimeToDrain(t *testing.T) {
 			want  error
 		}{{2 << 20, 2 * time.Minute, nil}, {100, 21 * time.Second, errStalled}, {chunkBytes, 6 * time.Minute, errStalled}} {
 			r := must(http.NewRequest(http.MethodPut, "/part", bytes.NewReader(make([]byte, c.size))))
-			response, err := guard{bufferedLink(c.takes), t.Context(), defaultTiming.stall}.RoundTrip(r)
+			response, err := guard{bufferedLink(c.takes), defaultTiming.stall}.RoundTrip(r)
 			if err == nil {
 				err = response.Body.Close()
 			}
@@ -41,7 +41,7 @@ func TestBufferedUploadHasTimeToDrain(t *testing.T) {
 			}
 		}
 	})
-	if limit := must(newTransport(config{})).ResponseHeaderTimeout; limit != 0 {
+	if limit := newTransport(nil).ResponseHeaderTimeout; limit != 0 {
 		t.Errorf("the transport gives up after %v", limit)
 	}
 }

@@ -1,14 +1,14 @@
 package s3
 
 import (
-	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net/http"
 	"time"
 
-	"github.com/minio/minio-go/v7"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 )
 
 const (
@@ -26,32 +26,31 @@ var (
 	errTooLarge = errors.New("the response is too large")
 )
 
+// cutShort is the error of a response that has not arrived whole. The SDK reports it as it does a malformed one.
+type cutShort struct{ error }
+
+func (e cutShort) Unwrap() error { return e.error }
+
 // objectBytes is the key of a context's value with the size of the object that a request downloads.
 type objectBytes struct{}
 
 // guard bounds the size of each response, and ends a request that makes no progress.
 type guard struct {
 	next  http.RoundTripper
-	ctx   context.Context // for the calls of the library that take none
 	stall time.Duration
 }
 
-func newTransport(c config) (*http.Transport, error) {
-	t, err := minio.DefaultTransport(true)
-	if err != nil {
-		return nil, err
-	}
-	t.ResponseHeaderTimeout = 0 // it would run while a request is still in the buffers; guard has the limit
-	t.TLSClientConfig.RootCAs = cmp.Or(c.authorities, t.TLSClientConfig.RootCAs)
-	return t, nil
+// newTransport has no timeout for a response, which would run while a request is still in the buffers; guard has the limit.
+func newTransport(authorities *x509.CertPool) *http.Transport {
+	t := awshttp.NewBuildableClient().GetTransport()
+	t.TLSClientConfig.RootCAs = authorities
+	t.ForceAttemptHTTP2 = false // parallel transfers are faster on connections of their own
+	t.DisableCompression = true
+	return t
 }
 
 func (g guard) RoundTrip(r *http.Request) (*http.Response, error) {
-	ctx := r.Context()
-	if ctx.Done() == nil {
-		ctx = g.ctx
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithCancelCause(r.Context())
 	stalled := func() { cancel(errStalled) }
 	timer := time.AfterFunc(g.stall, stalled)
 	defer timer.Stop()
@@ -107,7 +106,9 @@ func (r *receiving) Read(b []byte) (int, error) {
 		r.arrived, r.waited = 0, 0
 	}
 	if r.left -= int64(n); r.left < 0 {
-		return 0, errTooLarge
+		return 0, cutShort{errTooLarge}
+	} else if err != nil && !errors.Is(err, io.EOF) {
+		return n, cutShort{err}
 	}
 	return n, err
 }

@@ -9,12 +9,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"net/http"
 	"strings"
 
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/encrypt"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/jobs"
@@ -37,42 +38,31 @@ func contentMD5(content io.Reader) (string, error) {
 
 func rewound(content *io.SectionReader) io.Reader { return io.NewSectionReader(content.Outer()) }
 
-// headers are added to a request before it is signed. The library lets a caller choose a header's
-// exact value only through its interface for server-side encryption, which this type implements.
-type headers map[string]string
-
-func (headers) Type() encrypt.Type { return encrypt.S3 }
-
-func (h headers) Marshal(to http.Header) {
-	for name, value := range h {
-		to.Set(name, value)
-	}
-}
+// condition is that of a put. The zero value is none.
+type condition struct{ ifMatch, ifNoneMatch string }
 
 // ifAbsent is the condition that an object does not exist.
-var ifAbsent = headers{"If-None-Match": "*"}
+var ifAbsent = condition{ifNoneMatch: "*"}
 
-// putOptions are those of a new object. The condition may be nil.
-func (b *bucket) putOptions(condition headers) minio.PutObjectOptions {
-	h := maps.Clone(b.encryption)
-	maps.Copy(h, condition)
-	return minio.PutObjectOptions{ServerSideEncryption: h}
-}
+func ifMatch(etag string) condition { return condition{ifMatch: etag} }
+
+// unsignedPayload saves the SDK a pass over an upload. The signature covers the MD5.
+var unsignedPayload = awss3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware)
 
 // put makes one attempt to write an object with one request.
-func (b *bucket) put(ctx context.Context, name string, content *io.SectionReader, condition headers) error {
+func (b *bucket) put(ctx context.Context, name string, content *io.SectionReader, c condition) error {
 	sum, err := contentMD5(rewound(content))
 	if err != nil {
 		return err
 	}
-	o := b.putOptions(condition)
-	o.DisableContentSha256 = true // the signature covers the MD5
-	_, err = b.client.PutObject(ctx, b.name, b.prefix+name, rewound(content), content.Size(), sum, "", o)
-	switch r := minio.ToErrorResponse(err); {
-	case r.StatusCode == http.StatusPreconditionFailed:
+	_, err = b.client.PutObject(ctx, &awss3.PutObjectInput{Bucket: &b.name, Key: b.key(name), Body: rewound(content), ContentMD5: &sum,
+		IfMatch: optional(c.ifMatch), IfNoneMatch: optional(c.ifNoneMatch),
+		ServerSideEncryption: b.encryption.method, SSEKMSKeyId: b.encryption.kmsKey}, unsignedPayload)
+	switch r := refusalIn(err); {
+	case r.status == http.StatusPreconditionFailed:
 		return errConflict
-	case condition != nil && (r.StatusCode == http.StatusNotImplemented || r.Code == "NotImplemented"):
-		return b.refusedCondition(name, condition)
+	case c != condition{} && (r.status == http.StatusNotImplemented || r.code == "NotImplemented"):
+		return b.refusedCondition(name, c)
 	}
 	return err
 }
@@ -80,13 +70,13 @@ func (b *bucket) put(ctx context.Context, name string, content *io.SectionReader
 // overwrite is put for an object that may exist. A bucket's policy may allow that only with a condition,
 // as it must for the lock.
 func (b *bucket) overwrite(name string, content *io.SectionReader) error {
-	refusal := b.put(b.ctx, name, content, nil)
-	if minio.ToErrorResponse(refusal).Code != minio.AccessDenied {
+	refusal := b.put(b.ctx, name, content, condition{})
+	if refusalIn(refusal).code != accessDenied {
 		return refusal
 	}
-	old, err := b.client.StatObject(b.ctx, b.name, b.prefix+name, minio.StatObjectOptions{})
+	old, err := b.head(name)
 	if err == nil {
-		err = b.put(b.ctx, name, content, ifMatch(`"`+old.ETag+`"`))
+		err = b.put(b.ctx, name, content, ifMatch(`"`+bareETag(old.ETag)+`"`))
 	}
 	if err == nil {
 		warn(b.ctx, "allow backups to overwrite that file", "the bucket refuses to overwrite %s, so it was replaced with a conditional put", b.Path(name))
@@ -97,13 +87,13 @@ func (b *bucket) overwrite(name string, content *io.SectionReader) error {
 }
 
 // refusedCondition explains the answer of a store that does not implement a conditional put.
-func (b *bucket) refusedCondition(name string, condition headers) error {
+func (b *bucket) refusedCondition(name string, c condition) error {
 	header, next := "If-None-Match", "use a store that does, or back up to a directory and copy that"
-	if condition["If-Match"] != "" {
+	if c.ifMatch != "" {
 		header, next = "If-Match", "use a store that does; until then, delete "+b.Path(name)+" by hand after a command was killed"
 	}
-	cause := fmt.Sprintf("%s does not support conditional puts with %s (NotImplemented), which keep backups and prunes from running at once", b.client.EndpointURL().Host, header)
-	if len(b.encryption) > 0 {
+	cause := fmt.Sprintf("%s does not support conditional puts with %s (NotImplemented), which keep backups and prunes from running at once", b.host, header)
+	if b.encryption.method != "" {
 		cause += ", or does not support TAGMA_S3_SSE"
 	}
 	return advice.Wrap(errNoConditions, next, "%s", cause)
@@ -127,10 +117,16 @@ func (b *bucket) upload(name string, content *io.SectionReader) error {
 	}
 	var id string
 	begun := 0
-	err := b.do("write", name, func() (err error) {
+	err := b.do("write", name, func() error {
 		begun++
-		id, err = b.client.NewMultipartUpload(b.ctx, b.name, b.prefix+name, b.putOptions(nil))
-		return err
+		upload, err := b.client.CreateMultipartUpload(b.ctx, &awss3.CreateMultipartUploadInput{Bucket: &b.name, Key: b.key(name),
+			ServerSideEncryption: b.encryption.method, SSEKMSKeyId: b.encryption.kmsKey})
+		if err != nil {
+			return err
+		} else if id = aws.ToString(upload.UploadId); id == "" {
+			return errMalformed
+		}
+		return nil
 	})
 	if err == nil {
 		err = b.uploadChunks(name, id, content)
@@ -142,8 +138,8 @@ func (b *bucket) upload(name string, content *io.SectionReader) error {
 }
 
 func (b *bucket) uploadChunks(name, id string, content *io.SectionReader) error {
-	key, step := b.prefix+name, max(chunkBytes, content.Size()/maxChunks+1)
-	chunks := make([]minio.CompletePart, (content.Size()+step-1)/step)
+	key, step := b.key(name), max(chunkBytes, content.Size()/maxChunks+1)
+	chunks := make([]types.CompletedPart, (content.Size()+step-1)/step)
 	err := jobs.Limited(context.WithoutCancel(b.ctx), parallelRequests, len(chunks), func(_ context.Context, i int) error {
 		chunk := io.NewSectionReader(content, int64(i)*step, min(step, content.Size()-int64(i)*step))
 		sum, err := contentMD5(rewound(chunk))
@@ -151,8 +147,12 @@ func (b *bucket) uploadChunks(name, id string, content *io.SectionReader) error 
 			return err
 		}
 		return b.do("write", name, func() error {
-			stored, err := b.client.PutObjectPart(b.ctx, b.name, key, id, i+1, rewound(chunk), chunk.Size(), minio.PutObjectPartOptions{Md5Base64: sum, DisableContentSha256: true})
-			chunks[i] = minio.CompletePart{PartNumber: i + 1, ETag: stored.ETag}
+			number := new(int32(i + 1))
+			stored, err := b.client.UploadPart(b.ctx, &awss3.UploadPartInput{Bucket: &b.name, Key: key, UploadId: &id,
+				PartNumber: number, Body: rewound(chunk), ContentMD5: &sum}, unsignedPayload)
+			if err == nil {
+				chunks[i] = types.CompletedPart{PartNumber: number, ETag: stored.ETag}
+			}
 			return err
 		})
 	})
@@ -160,9 +160,12 @@ func (b *bucket) uploadChunks(name, id string, content *io.SectionReader) error 
 		return err
 	}
 	err = b.do("write", name, func() error {
-		_, err := b.client.CompleteMultipartUpload(b.ctx, b.name, key, id, chunks, minio.PutObjectOptions{})
-		if minio.ToErrorResponse(err).Code == minio.NoSuchUpload { // an attempt whose reply was lost may have completed it
-			_, err = b.client.StatObject(b.ctx, b.name, key, minio.StatObjectOptions{})
+		done, err := b.client.CompleteMultipartUpload(b.ctx, &awss3.CompleteMultipartUploadInput{Bucket: &b.name, Key: key, UploadId: &id,
+			MultipartUpload: &types.CompletedMultipartUpload{Parts: chunks}})
+		if refusalIn(err).code == "NoSuchUpload" { // an attempt whose reply was lost may have completed it
+			_, err = b.head(name)
+		} else if err == nil && done.Bucket == nil && done.ETag == nil { // the status comes before the result, and the SDK accepts an empty one
+			err = errMalformed
 		}
 		return err
 	})
@@ -178,10 +181,16 @@ func (b *bucket) abortUploads(prefix string) {
 	ctx, cancel := b.cleanup()
 	defer cancel()
 	_ = b.retry(ctx, func() error {
-		page, err := b.client.ListMultipartUploads(ctx, b.name, b.prefix+prefix, "", "", "", pageObjects)
+		page, err := b.client.ListMultipartUploads(ctx, &awss3.ListMultipartUploadsInput{Bucket: &b.name, Prefix: b.key(prefix)})
+		if err != nil {
+			return err
+		}
 		for _, u := range page.Uploads {
-			if name, ok := strings.CutPrefix(u.Key, b.prefix); ok && strings.HasPrefix(name, prefix) && series.IsPart(name) {
-				err = cmp.Or(err, b.client.AbortMultipartUpload(ctx, b.name, u.Key, u.UploadID))
+			if name, ok := strings.CutPrefix(aws.ToString(u.Key), b.prefix); ok && strings.HasPrefix(name, prefix) && series.IsPart(name) && aws.ToString(u.UploadId) != "" {
+				_, errAbort := b.client.AbortMultipartUpload(ctx, &awss3.AbortMultipartUploadInput{Bucket: &b.name, Key: u.Key, UploadId: u.UploadId})
+				if refusalIn(errAbort).status != http.StatusNotFound {
+					err = cmp.Or(err, errAbort)
+				}
 			}
 		}
 		return err

@@ -19,7 +19,7 @@ func TestPruneFreesNothingInAVersionedBucket(t *testing.T) {
 	must(f.backUp(random(100)))
 	must(f.backUp(random(100)))
 	require(false)
-	must(0, f.bucket().client.EnableVersioning(t.Context(), locals3.Bucket))
+	must(0, locals3.Client{Client: f.bucket().client}.EnableVersioning(t.Context()))
 	require(true)
 
 	must(f.backUp(random(100)))

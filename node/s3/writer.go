@@ -13,7 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/minio/minio-go/v7"
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/jobs"
@@ -113,7 +113,7 @@ func (w *writer) create(name string, content *io.SectionReader) error {
 
 // noteEffect returns the error of a request, which may have taken effect unless it was refused.
 func (w *writer) noteEffect(err error) error {
-	if minio.ToErrorResponse(err).StatusCode != http.StatusForbidden && !errors.Is(err, errConflict) && !errors.Is(err, errNoConditions) {
+	if refusalIn(err).status != http.StatusForbidden && !errors.Is(err, errConflict) && !errors.Is(err, errNoConditions) {
 		w.visible.Store(true)
 	}
 	return err
@@ -160,8 +160,8 @@ func (b *bucket) each(names []string, do func(string) error) error {
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {
-	err := b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+	_, err := b.client.DeleteObject(ctx, &awss3.DeleteObjectInput{Bucket: &b.name, Key: b.key(name)})
+	if refusalIn(err).code == noSuchKey {
 		return nil
 	}
 	return err

@@ -5,7 +5,6 @@ package recoverytest
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -14,8 +13,6 @@ import (
 	"sync"
 
 	"filippo.io/age"
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/tagma-db/tagma/internal/lab/locals3"
 )
@@ -31,8 +28,8 @@ const (
 type offsite struct {
 	*cluster
 	server  *locals3.Server
-	direct  *minio.Client // meets no fault
-	encrypt string        // the flag with the recipient of backup.key
+	direct  locals3.Client // meets no fault
+	encrypt string         // the flag with the recipient of backup.key
 }
 
 func (c *cluster) withBucket(store http.Handler) *offsite {
@@ -41,9 +38,7 @@ func (c *cluster) withBucket(store http.Handler) *offsite {
 	c.Cleanup(direct.Close)
 	c.check(os.Mkdir(c.path("tmp"), 0o700))
 	c.cli = c.cli.Env(locals3.Environment(o.server.URL, c.path("home"))...).Env("TMPDIR=" + c.path("tmp"))
-	var err error
-	o.direct, err = minio.New(direct.Listener.Addr().String(), &minio.Options{Creds: credentials.NewStaticV4(locals3.AccessKey, locals3.SecretKey, ""), Region: "us-east-1"})
-	c.check(err)
+	o.direct = locals3.NewClient(direct.URL, locals3.AccessKey, locals3.SecretKey, &http.Transport{})
 	return o
 }
 
@@ -59,27 +54,20 @@ func (o *offsite) addBackup() string { return "backup " + seriesURL + " --increm
 
 // objects returns the ETags by key, without that of the ledger, in which any command may note damage.
 func (o *offsite) objects() map[string]string {
-	etags := map[string]string{}
-	for x := range o.direct.ListObjectsIter(o.Context(), locals3.Bucket, minio.ListObjectsOptions{Prefix: "shop/", Recursive: true}) {
-		if o.check(x.Err); !strings.HasSuffix(x.Key, "/") && x.Key != ledgerKey {
-			etags[x.Key] = x.ETag
-		}
-	}
+	etags, err := o.direct.ETags(o.Context(), "shop/")
+	o.check(err)
+	maps.DeleteFunc(etags, func(key, _ string) bool { return strings.HasSuffix(key, "/") || key == ledgerKey })
 	return etags
 }
 
 func (o *offsite) get(key string) []byte {
-	x, err := o.direct.GetObject(o.Context(), locals3.Bucket, key, minio.GetObjectOptions{})
+	content, err := o.direct.Get(o.Context(), key)
 	o.check(err)
-	content, err := io.ReadAll(x)
-	o.check(err)
-	o.check(x.Close())
 	return content
 }
 
 func (o *offsite) put(key string, content []byte) {
-	_, err := o.direct.PutObject(o.Context(), locals3.Bucket, key, bytes.NewReader(content), int64(len(content)), minio.PutObjectOptions{DisableMultipart: true})
-	o.check(err)
+	o.check(o.direct.Put(o.Context(), key, content))
 }
 
 // killAt kills a command when the store has carried out its first request of a step.
@@ -217,7 +205,7 @@ func (o *offsite) requireRefusals() {
 		o.refuses(1, key+" does not match its checksum", prune)
 		o.put(key, intact[:len(intact)-1])
 		o.refuses(4, key+" does not match its checksum", readingCommands[0]+identity)
-		o.check(o.direct.RemoveObject(o.Context(), locals3.Bucket, key, minio.RemoveObjectOptions{}))
+		o.check(o.direct.Delete(o.Context(), key))
 		o.refuses(4, key+" is missing", "verify "+bucketURL+strings.TrimSuffix(index, "index")+identity)
 		damaged(key + " is missing")
 		o.refuses(1, key+" is missing", prune)

@@ -14,8 +14,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/minio/minio-go/v7"
-
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -80,7 +78,7 @@ func TestFirstInterruptEndsAReadOfABucket(t *testing.T) {
 	}
 	o.interruptAt("GET index", "backup ls "+seriesURL)
 	o.interruptAt("GET part", "backup prune "+seriesURL+" --keep 1")
-	o.check(o.direct.RemoveObject(t.Context(), locals3.Bucket, ledgerKey, minio.RemoveObjectOptions{})) // so that the backup reads before it writes
+	o.check(o.direct.Delete(t.Context(), ledgerKey)) // so that the backup reads before it writes
 	o.interruptAt("GET part", o.addBackup())
 }
 

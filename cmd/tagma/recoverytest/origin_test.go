@@ -80,7 +80,7 @@ func TestRestoreNoticesThatTheNewestBackupIsGone(t *testing.T) {
 func TestRestoreWithOnlyTheBucketAndTheIdentity(t *testing.T) {
 	testenv.FullTier(t)
 	o := newCluster(t, 6, twoGroups).withBucket(locals3.Memory())
-	o.check(o.direct.EnableVersioning(t.Context(), locals3.Bucket))
+	o.check(o.direct.EnableVersioning(t.Context()))
 	o.tagma("put invoice 1 --keyspace billing")
 	o.tagma(o.addBackup())
 	o.tagma("table create orders --shards 4 --keyspace shop")

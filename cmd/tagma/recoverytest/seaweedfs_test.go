@@ -21,7 +21,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/minio/minio-go/v7"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/locals3"
@@ -63,18 +63,23 @@ func (c *cluster) withSeaweedFS() (_ *offsite, endpoint *url.URL) {
 }
 
 func (o *offsite) createBucket() {
-	testcluster.Await(o, func() error { return o.direct.MakeBucket(o.Context(), locals3.Bucket, minio.MakeBucketOptions{}) })
+	testcluster.Await(o, func() error {
+		_, err := o.direct.CreateBucket(o.Context(), &s3.CreateBucketInput{Bucket: new(locals3.Bucket)})
+		return err
+	})
 	o.put("ready", make([]byte, 1<<20))
 }
 
 // discardBackups replaces the bucket, because SeaweedFS frees the space of deleted objects only much later.
 func (o *offsite) discardBackups() {
 	o.check(os.RemoveAll(o.path("local")))
-	for x := range o.direct.ListObjectsIter(o.Context(), locals3.Bucket, minio.ListObjectsOptions{Recursive: true}) {
-		o.check(x.Err)
-		o.check(o.direct.RemoveObject(o.Context(), locals3.Bucket, x.Key, minio.RemoveObjectOptions{}))
+	objects, err := o.direct.ETags(o.Context(), "")
+	o.check(err)
+	for key := range objects {
+		o.check(o.direct.Delete(o.Context(), key))
 	}
-	o.check(o.direct.RemoveBucket(o.Context(), locals3.Bucket))
+	_, err = o.direct.DeleteBucket(o.Context(), &s3.DeleteBucketInput{Bucket: new(locals3.Bucket)})
+	o.check(err)
 	o.createBucket()
 }
 
@@ -158,7 +163,7 @@ func TestCorruptDiskOfSeaweedFS(t *testing.T) {
 	content := o.get(part)
 	o.put(part, content) // the server has not cached this copy
 	o.corruptVolumes(content[len(content)/2:][:64])
-	o.check(o.direct.RemoveObject(t.Context(), locals3.Bucket, ledgerKey, minio.RemoveObjectOptions{})) // so that the next backup reads everything
+	o.check(o.direct.Delete(t.Context(), ledgerKey)) // so that the next backup reads everything
 
 	t.Log(o.exits(4, part+" cannot be read", o.addBackup()))
 	o.tagma("restore " + seriesURL + " --keyspace default --as copy" + identity)
@@ -199,8 +204,10 @@ func (o *offsite) textsOf(records []string) (texts []string) {
 }
 
 func (o *offsite) requireNoLeftovers() {
-	for u := range o.direct.ListIncompleteUploads(o.Context(), locals3.Bucket, "shop/", true) {
-		o.Errorf("the upload of %s is left: %v", u.Key, u.Err)
+	unfinished, err := o.direct.ListMultipartUploads(o.Context(), &s3.ListMultipartUploadsInput{Bucket: new(locals3.Bucket)})
+	o.check(err)
+	for _, upload := range unfinished.Uploads {
+		o.Errorf("the upload of %s is unfinished", *upload.Key)
 	}
 	if left := o.objects(); len(left) != 6 { // an index, its marker, a genesis and three layers
 		o.Errorf("the prune has left %.1000v", fmt.Sprint(left))

@@ -3,45 +3,36 @@
 package kubernetes
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
-	"io"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/tagma-db/tagma/internal/lab/locals3"
 )
 
 // bucketClient connects to the store of startS3.
-func (o *operator) bucketClient() *minio.Client {
-	words := strings.Fields(o.run(`echo "${AWS_ENDPOINT_URL#https://}" "$AWS_ACCESS_KEY_ID" "$AWS_SECRET_ACCESS_KEY"`))
+func (o *operator) bucketClient() locals3.Client {
+	words := strings.Fields(o.run(`echo "$AWS_ENDPOINT_URL" "$AWS_ACCESS_KEY_ID" "$AWS_SECRET_ACCESS_KEY"`))
 	authority := x509.NewCertPool()
 	authority.AppendCertsFromPEM([]byte(o.run("cat ca.pem")))
-	store, err := minio.New(words[0], &minio.Options{Creds: credentials.NewStaticV4(words[1], words[2], ""), Secure: true, Region: "us-east-1",
-		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authority}}})
-	check(o.T, err)
-	return store
+	return locals3.NewClient(words[0], words[1], words[2], &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authority}})
 }
 
 // spoilSeries flips a bit in one encrypted file. It also deletes the ledger, as if an earlier release
 // had written the series, so that the next job reaches the file instead of one of the next 24.
 func (o *operator) spoilSeries(prefix string) (key string) {
 	store := o.bucketClient()
-	for object := range store.ListObjectsIter(o.Context(), "backups", minio.ListObjectsOptions{Prefix: prefix + "/parts.age/"}) {
-		check(o.T, object.Err)
-		key = object.Key
-	}
-	object, err := store.GetObject(o.Context(), "backups", key, minio.GetObjectOptions{})
+	parts, err := store.ETags(o.Context(), prefix+"/parts.age/")
 	check(o.T, err)
-	raw, err := io.ReadAll(object)
+	key = slices.Max(slices.Collect(maps.Keys(parts)))
+	raw, err := store.Get(o.Context(), key)
 	check(o.T, err)
-	check(o.T, object.Close())
 	raw[len(raw)/2] ^= 1
-	_, err = store.PutObject(o.Context(), "backups", key, bytes.NewReader(raw), int64(len(raw)), minio.PutObjectOptions{})
-	check(o.T, err)
-	check(o.T, store.RemoveObject(o.Context(), "backups", prefix+"/.checks/ledger", minio.RemoveObjectOptions{}))
+	check(o.T, store.Put(o.Context(), key, raw))
+	check(o.T, store.Delete(o.Context(), prefix+"/.checks/ledger"))
 	return key
 }
 

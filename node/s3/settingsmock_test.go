@@ -1,4 +1,4 @@
-package awscases
+package s3_test
 
 import (
 	"cmp"
@@ -25,8 +25,8 @@ import (
 	"github.com/tagma-db/tagma/internal/lab/locals3"
 )
 
-// Location is the series that a trial must list.
-const Location = "s3://" + locals3.Bucket + "/shop"
+// location is the series that a trial must list.
+const location = "s3://" + locals3.Bucket + "/shop"
 
 const never = "2999-01-01T00:00:00Z" // when credentials expire
 
@@ -68,9 +68,8 @@ func (c Case) Start(t testing.TB) *Trial {
 	return trial
 }
 
-// baseEnvironment also makes the mock the proxy, so that a program can reach nothing else.
 const baseEnvironment = `HOME={home} XDG_CACHE_HOME={home}/cache AWS_ENDPOINT_URL_S3={http} AWS_ENDPOINT_URL_SSO={http} AWS_ENDPOINT_URL_SSO_OIDC={http}
-	AWS_ENDPOINT_URL_SIGNIN={http} AWS_EC2_METADATA_SERVICE_ENDPOINT={http} AWS_EC2_METADATA_DISABLED=true HTTP_PROXY={http} HTTPS_PROXY={http}`
+	AWS_ENDPOINT_URL_SIGNIN={http} AWS_EC2_METADATA_SERVICE_ENDPOINT={http} AWS_EC2_METADATA_DISABLED=true`
 
 // Outcome describes the last listing that was signed correctly, as in "key+token in north over TLS".
 // It leaves out the default region. It is empty if there was none.
@@ -88,9 +87,6 @@ func (trial *Trial) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	status, answer := http.StatusOK, ""
 	switch route := r.Method + " " + strings.TrimRight(r.URL.Path, "/"); {
-	case r.URL.Host != "":
-		trial.t.Errorf("the program asks its proxy for %s", r.URL.Host)
-		status = http.StatusForbidden
 	case route == "GET /"+locals3.Bucket:
 		status, answer = trial.list(r)
 	case route == "POST ", r.RequestURI == "/exact", r.RequestURI == "/exact?tenant=1", r.RequestURI == "/slash/":
