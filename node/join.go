@@ -40,6 +40,9 @@ func Join(ctx context.Context, o Options) error { return join(ctx, o, func(*keyR
 
 // join is Join. After each failed request for a new key it calls failed, with nil unless that was refused.
 func join(ctx context.Context, o Options, failed func(*keyRefusal)) error {
+	if err := files.CheckServed(o.Dir); err != nil {
+		return err
+	}
 	lock, err := storage.LockDir(storage.Disk(), o.Dir)
 	if err != nil {
 		return err
@@ -183,6 +186,8 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options, 
 		err := f.rotate(trying, c, wanted)
 		cancel()
 		switch {
+		case f.unserved(err) != nil:
+			return f.unserved(err)
 		case slices.Contains(c.Config().Members, wanted.Public()) && !f.HasDirectory():
 			return files.WriteEpochs(f.Path, c.ControlPlane().Closings())
 		case errors.Is(err, ErrReplaced) || err != nil && f.retired(ctx, wanted.Public(), o):

@@ -181,6 +181,9 @@ func Start(o Options) (*Node, error) {
 	if err := checkFileLimit(0); err != nil {
 		return nil, err
 	}
+	if err := files.CheckServed(o.Dir); err != nil {
+		return nil, err
+	}
 	f, err := openFolder(o.Dir)
 	if err != nil {
 		return nil, err
@@ -231,6 +234,9 @@ func (n *Node) spawnTasks(o Options, f *folder, confirmed time.Time) {
 	}
 	if o.Startup != nil {
 		n.spawnStartupReport()
+	}
+	if !files.Served(f.Genesis, f.Directory.Snapshot) {
+		n.spawn(n.stopUnlessServed)
 	}
 	n.spawn(n.rediscover)
 	n.spawn(n.salvager)

@@ -47,6 +47,9 @@ func (f *folder) awaitListed(ctx context.Context, key ed25519.PrivateKey, o Opti
 	if f.Directory.Key(public).Retired {
 		return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
 	}
+	if err := f.checkFetched(ctx, key, o); err != nil {
+		return err
+	}
 	return files.WriteDirectory(f.Path, f.Directory.Export())
 }
 

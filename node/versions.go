@@ -21,7 +21,7 @@ import (
 )
 
 // ErrOtherVersion is wrapped by the error of a node whose data directory, or
-// whose group, needs another build of Tagma.
+// whose group, needs another build of Tagma. If its protocol version is too old, see [NewCluster].Migrate.
 var ErrOtherVersion = protocol.ErrOtherVersion
 
 // versions is a node's part in an upgrade: it reports what the build supports,

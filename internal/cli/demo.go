@@ -75,6 +75,9 @@ func (a *app) demoCmd() *cobra.Command {
 				if err := layout.checkExisting(cmd, have); err != nil {
 					return err
 				}
+				if err := d.CheckServed(); err != nil {
+					return err
+				}
 				count, n = len(have.Nodes), founding.GroupSize(have)
 			}
 			o := demo.Options{Listen: listen, DynamoDB: dynamoDB, StaleReads: staleReads, AnyPort: !cmd.Flags().Changed("listen"), Spare: spare}

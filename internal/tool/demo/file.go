@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -121,6 +122,20 @@ func (d *Demo) running() string {
 		}
 	}
 	return shell.Line(pids...)
+}
+
+// CheckServed refuses a cluster whose nodes would all refuse to start, before any of their logs is touched.
+func (d *Demo) CheckServed() (err error) {
+	names, _ := fs.Glob(os.DirFS(d.dir), "node-*") // the pattern is valid
+	for _, name := range names {
+		dir := filepath.Join(d.dir, name)
+		if refusal := files.CheckServed(dir); refusal != nil {
+			err = cmp.Or(err, refusal)
+		} else if g, known, unread := files.ReadKnown(dir); unread == nil && files.Served(g, known.Snapshot) {
+			return nil
+		}
+	}
+	return err
 }
 
 // NodePID is the process that runs the node of a folder, 0 if none does.

@@ -53,6 +53,3 @@ func DescribeBump(b machine.Bump) string {
 	}
 	return ""
 }
-
-// UnreportedGap is the warning for a bump that the cluster's protocol version cannot enforce.
-const UnreportedGap = "before protocol version 3, a watch that resumes from a lost revision gets all new events but no error: restart the watchers, or repeat this with --mark-compacted"

@@ -2,15 +2,12 @@ package recovercmd
 
 import (
 	"cmp"
-	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -28,15 +25,14 @@ func (p *Program) afterDryRun(r *NewCluster, threshold int) string {
 	if len(r.Members) == 0 && !r.rehearsal && !r.migrate { // a rehearsal's notes advise against all old addresses
 		text += addressAdvice
 	}
-	dir := r.Dir
-	if dir == "" || founding.CheckUnused(dir) != nil { // TAGMA_DIR usually names the old cluster
-		dir = recoveredDir(filepath.Dir(filepath.Clean(r.From[0])), r.Operator)
-	}
-	words := slices.Concat([]string{p.Name, "recover", "quorum"}, r.given)
+	command, suffix, dir := []string{p.Name, "recover", "quorum"}, "recovered", r.Dir
 	if r.migrate {
-		words = slices.Concat([]string{p.Name, "migrate"}, r.given)
+		command, suffix = []string{p.Name, "migrate"}, "migrated"
 	}
-	words = append(words, creationFlags(r.Operator, dir, threshold, "")...)
+	if dir == "" || founding.CheckUnused(dir) != nil { // TAGMA_DIR usually names the old cluster
+		dir = files.SuccessorDir(filepath.Dir(filepath.Clean(r.From[0])), r.Operator, suffix)
+	}
+	words := slices.Concat(command, r.given, creationFlags(r.Operator, dir, threshold, ""))
 	return text + "To create the new cluster, run:\n  " + shell.Line(words...)
 }
 
@@ -58,35 +54,6 @@ func GivenFlags(cmd *cobra.Command, except ...string) (words []string) {
 		}
 	})
 	return words
-}
-
-// recoveredDir suggests an unused directory for the successor of the cluster whose directories are in home.
-// Whoever owns that place gets all new keys, so root takes the first one that is its own or the operator's:
-// beside home, beside the operator's directory, in the working directory, or in root's home.
-func recoveredDir(home, operator string) string {
-	if home == "." || filepath.Base(home) == ".." {
-		home = filepath.Join(home, "cluster")
-	}
-	key, err := os.Stat(filepath.Join(operator, files.KeyFile))
-	if err != nil {
-		key, _ = os.Stat(filepath.Join(operator, files.AgentKeyFile)) // without a key, only root's places will do
-	}
-	name := filepath.Base(home) + "-recovered"
-	for _, parent := range []string{filepath.Dir(home), filepath.Dir(filepath.Clean(operator)), "."} {
-		if dir := unusedDir(filepath.Join(parent, name)); !asowner.Exposes(dir, key) {
-			return dir
-		}
-	}
-	return unusedDir(filepath.Join("/root", name))
-}
-
-// unusedDir adds a number to a name that is taken, such as after a rehearsal.
-func unusedDir(name string) string {
-	dir := name
-	for n := 2; founding.CheckUnused(dir) != nil; n++ {
-		dir = fmt.Sprintf("%s-%d", name, n)
-	}
-	return dir
 }
 
 // creationFlags returns the flags that turn a dry run into the real one.

@@ -190,8 +190,8 @@ func TestPrintedCommandsUseTheDirectoriesThatCount(t *testing.T) {
 	defer conn.Close()
 	s, r := members(t, g), &repair{Program: new(Program), cmd: new(cobra.Command), conn: conn, yes: true}
 	r.options.Keys.Dir = "shop/client"
-	if err := r.byHand(s, groupPlan{Survivors: []int{2, 3}}, s.Group(0), nil); err == nil || !strings.Contains(r.report.Next, "--from shop/node-2-5 --from shop/node-3") {
-		t.Errorf("the next command is %q: %v", r.report.Next, err)
+	if got := r.findSurvivors(s).of(2); got != "shop/node-2-5" {
+		t.Errorf("the directory of node 2 is %s", got)
 	}
 	r.given.Destroyed, r.without, r.options.Faulty = []int{0}, []int{1}, []int{3}
 	if got := r.findSurvivors(s).byNode; len(got) != 1 || got[2] == "" {

@@ -7,7 +7,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -164,7 +163,7 @@ func (x *groupPlan) loses(s *directory.Snapshot, loss string) {
 	if loss != lossNone {
 		x.Access = health.ReturningUsers
 	}
-	x.PartialTransactions = x.Loss != lossNone && len(s.LiveGroups()) > 1 && protocol.Has(s.Protocol(), protocol.Transactions)
+	x.PartialTransactions = x.Loss != lossNone && len(s.LiveGroups()) > 1
 }
 
 // lossOf says what a group can lose if the survivors' logs are intact.

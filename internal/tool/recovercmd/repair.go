@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -210,8 +208,6 @@ func (r *repair) repairGroups(ctx context.Context, s *directory.Snapshot, a heal
 		r.report.Next = next
 	}
 	switch {
-	case !protocol.Has(s.Protocol(), protocol.OnlineRecovery) && len(broken) > 0:
-		return r.byHand(s, p.groups[0], broken[0], p.needs.Destroyed)
 	case r.acts():
 		return r.carryOut(ctx, p, change, next)
 	case len(change.Groups) == 0:
@@ -304,25 +300,4 @@ func (r *repair) carryOut(ctx context.Context, p *plan, change *directory.Recove
 		return r.tell(governance.Complete, "complete: the new groups serve")
 	}
 	return r.tell(governance.Complete, "complete: the new groups serve; next, give %s new keys with `tagma node replace`, or use `tagma node remove`", nodeList(p.unreplaced))
-}
-
-// byHand names the commands for a cluster whose protocol version lets no node rebuild a group.
-func (r *repair) byHand(s *directory.Snapshot, x groupPlan, g *directory.Group, destroyed []int) error {
-	dirs := r.findSurvivors(s)
-	rebuild := []string{"tagma", "recover", "group", fmt.Sprint(x.Group)}
-	for _, id := range x.Survivors {
-		rebuild = append(rebuild, "--from", dirs.of(id))
-	}
-	if len(destroyed) > 0 {
-		rebuild = append(rebuild, "--destroyed", commas(destroyed))
-	}
-	lines := []string{shell.Line(slices.Concat(rebuild, []string{"--wait"}, r.sharedFlags())...)}
-	if !g.Condemned() {
-		lines = slices.Insert(lines, 0, shell.Line(append([]string{"tagma", "recover", "condemn", fmt.Sprint(x.Group)}, r.sharedFlags()...)...))
-	}
-	const cause = "the cluster has not been upgraded, so its nodes cannot rebuild a group by themselves"
-	if r.report.Next = strings.Join(lines, " && "); r.acts() {
-		return advice.Refuse(fmt.Sprintf("if the missing nodes are gone for good, run `%s`, and likewise for each other group", r.report.Next), cause) //quoted: its lines come from shell.Line
-	}
-	return r.tell("planned", "%s. If the missing nodes are gone for good, run this, and likewise for each other group:\n  %s", cause, strings.Join(lines, "\n  "))
 }

@@ -3,7 +3,6 @@ package recovercmd
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/bubble"
@@ -47,7 +45,6 @@ type halfUpgraded struct {
 	conn          *client.Client
 	muted, stalls atomic.Bool
 	lags          atomic.Bool // the upgraded nodes execute a while after the others
-	consent       bool        // see node.Options.AcceptRollback
 }
 
 type lossyOutbox struct {
@@ -74,7 +71,7 @@ func (o lossyOutbox) ToReplica(seat int, f *wire.Frame) {
 }
 
 func (c *halfUpgraded) options(longest int) node.Options {
-	return node.Options{Machine: jobs(longest), Memory: 128 << 20, AcceptRollback: c.consent,
+	return node.Options{Machine: jobs(longest), Memory: 128 << 20,
 		Behave: func(_ *message.Config, _ int, _ auth.Signer, next host.Outbox, after func(message.Ticks, func())) (host.Outbox, error) {
 			return lossyOutbox{next, c, longest > 10, after}, nil
 		}}
@@ -104,9 +101,9 @@ func (c *halfUpgraded) follow(from uint64) <-chan error {
 	return ended
 }
 
-func newHalfUpgraded(t *testing.T, n *bubble.Network, nodes, version int) *halfUpgraded {
+func newHalfUpgraded(t *testing.T, n *bubble.Network, nodes int) *halfUpgraded {
 	g := testcluster.Genesis(nodes)
-	g.Demo, g.Protocol, g.Settings = true, version, map[string]string{"remove-liars": "off"}
+	g.Demo, g.Settings = true, map[string]string{"remove-liars": "off"}
 	c := &halfUpgraded{t: t}
 	c.Cluster, _ = bubble.Create(t, n, g)
 	c.Options.Timeout = 30 * time.Second
@@ -176,7 +173,7 @@ func TestRestartAfterStatesDifferMakesTokensJump(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Run(t, func(t *testing.T, n *bubble.Network) {
-				c := newHalfUpgraded(t, n, 4+2*test.down, protocol.Newest)
+				c := newHalfUpgraded(t, n, 4+2*test.down)
 				lost, follower := c.split(4 + test.down)
 				c.stalls.Store(test.stalls)
 				<-time.After(10 * time.Second)
@@ -192,7 +189,7 @@ func TestOutvotedZoneMakesTokensJump(t *testing.T) {
 	for name, lags := range map[string]bool{"it signs first": false, "the certificate comes first": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Run(t, func(t *testing.T, n *bubble.Network) {
-				c := newHalfUpgraded(t, n, 6, protocol.Newest)
+				c := newHalfUpgraded(t, n, 6)
 				c.lags.Store(lags)
 				lost, follower := c.split(6)
 				<-time.After(30 * time.Second)
@@ -200,21 +197,4 @@ func TestOutvotedZoneMakesTokensJump(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestProtocol6ServesAgainOnlyWithConsent(t *testing.T) {
-	bubble.Run(t, func(t *testing.T, n *bubble.Network) {
-		c := newHalfUpgraded(t, n, 4, protocol.V6)
-		lost, _ := c.split(4)
-		<-time.After(10 * time.Second)
-		c.restart(0, 1)
-		if _, err := addJob.Call(t.Context(), c.conn, "early"); err == nil || !strings.Contains(err.Error(), "states differ") {
-			t.Fatalf("without consent, a call ends with: %v", err)
-		}
-		c.consent = true
-		c.restart(0, 1, 2, 3)
-		if token := c.add("next"); token > lost+1 {
-			t.Errorf("token %d follows %d, which changes a result of protocol 6", token, lost)
-		}
-	})
 }

@@ -47,7 +47,7 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 	x := r.report.Groups[0]
 	// A person is shown the dry run, because only they know whether the new cluster needs other addresses.
 	dryRun, operator := r.dryRun(dirs, left), r.options.Keys.OperatorDir()
-	r.report.Next = shell.Line(slices.Concat(dryRun, creationFlags(operator, recoveredDir(home, operator), s.Head.Threshold, r.options.Propose))...)
+	r.report.Next = shell.Line(slices.Concat(dryRun, creationFlags(operator, files.SuccessorDir(home, operator, "recovered"), s.Head.Threshold, r.options.Propose))...)
 	if filepath.Clean(operator) != filepath.Join(home, "operator") { // the dry run passes it on to the command that it prints
 		dryRun = append(dryRun, "--operator", operator)
 	}

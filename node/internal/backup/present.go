@@ -2,13 +2,10 @@ package backup
 
 import (
 	"context"
-	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
@@ -16,7 +13,7 @@ import (
 
 // Present downloads the certified states of some groups into work, for reading what a restore
 // would replace. It holds nothing back, so the result is no backup. The key needs the backup right.
-func Present(ctx context.Context, cluster *remote.Cluster, s *directory.Snapshot, groups []*directory.Group, work string) (*workcopy.State, error) {
+func Present(ctx context.Context, cluster *remote.Cluster, groups []*directory.Group, work string) (*workcopy.State, error) {
 	check, err := datadir.NewMachineCheck(work, nil)
 	if err != nil {
 		return nil, err
@@ -25,7 +22,7 @@ func Present(ctx context.Context, cluster *remote.Cluster, s *directory.Snapshot
 	state := &workcopy.State{Genesis: c.Conn.Genesis(), Parts: make([]workcopy.Part, len(groups))}
 	return state, jobs.Each(ctx, jobs.Download, len(groups), func(ctx context.Context, i int) error {
 		g, dir := groups[i], datadir.GroupDir(work, groups[i].ID)
-		least, err := c.checkpointBesideHold(ctx, s, g.ID)
+		least, err := c.checkpoint(ctx, g.ID, directory.KeepHold) // a running backup keeps its hold on moves
 		if err != nil {
 			return err
 		}
@@ -39,17 +36,4 @@ func Present(ctx context.Context, cluster *remote.Cluster, s *directory.Snapshot
 			Store: &workcopy.Store{Origin: dir, Dir: dir, Genesis: state.Genesis, Group: g, Check: check}}
 		return nil
 	})
-}
-
-// checkpointBesideHold leaves a running backup its hold on moves. Protocol 3 can only renew a hold
-// or end it, so there it looks for one at the last moment.
-func (c *runningCluster) checkpointBesideHold(ctx context.Context, s *directory.Snapshot, group uint64) (message.Seq, error) {
-	if group == 0 && !protocol.Has(s.Protocol(), protocol.StagedRestores) {
-		if latest, err := c.Conn.Directory(ctx); err != nil {
-			return 0, err
-		} else if latest.Head.HoldUntil <= time.Now().UnixMilli() {
-			return c.checkpoint(ctx, group, 0)
-		}
-	}
-	return c.checkpoint(ctx, group, directory.KeepHold)
 }

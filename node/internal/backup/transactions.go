@@ -8,7 +8,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -21,14 +20,7 @@ const backupPasses = 4
 // copyWhole is copyGroups for states in which no transaction is half applied.
 func (c *runningCluster) copyWhole(ctx context.Context, s *directory.Snapshot, dir string) (m *manifest, err error) {
 	for pass := 1; ; pass++ {
-		if protocol.Has(s.Protocol(), protocol.Transactions) {
-			m, err = c.copyCut(ctx, s, dir, pass == 1)
-		} else if m, err = c.copyGroups(ctx, s, dir, nil); err == nil {
-			if s, err = c.Conn.Directory(ctx); err == nil && protocol.Has(s.Protocol(), protocol.Transactions) {
-				continue // transactions may have begun
-			}
-		}
-		if !errors.Is(err, errLapsed) {
+		if m, err = c.copyCut(ctx, s, dir, pass == 1); !errors.Is(err, errLapsed) {
 			return m, err
 		}
 		if pass >= backupPasses {

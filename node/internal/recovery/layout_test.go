@@ -223,12 +223,12 @@ func TestUnfinishedResizeIsCompleted(t *testing.T) {
 	}
 }
 
-func TestDrainsAndCapacitiesSurviveOrAreNamed(t *testing.T) {
+func TestDrainsAndCapacitiesSurvive(t *testing.T) {
 	all, drain := onHosts(0, 1, 2, 3, 4, 5, 6, 7), &directory.SetNodeState{Nodes: []int{7}, State: directory.Draining}
-	for version, notes := range map[int][]string{protocol.V6: nil, protocol.V5: {"tagma node set 5 --capacity 2", "tagma node drain 7"}} {
+	for _, version := range []int{protocol.V5, protocol.Newest} {
 		s := zonedState(t, version, 8, 4, 8, 0).after(t, drain, &directory.SetCapacity{Node: 5, Units: 2})
 		l := s.mustLayOut(t, all)
-		if l.requireNotes(t, notes...); l.seatsAt(7) != 0 || l.seatsAt(5) <= l.seatsAt(4) {
+		if l.requireNotes(t); l.seatsAt(7) != 0 || l.seatsAt(5) <= l.seatsAt(4) {
 			t.Errorf("under protocol %d, the groups are %v", version, l.seats)
 		}
 		if l = s.mustLayOut(t, NewCluster{}); l.seatsAt(7) != -1 || !strings.Contains(l.notes[0], "left out host-7:7400") {

@@ -119,7 +119,7 @@ func Recover(ctx context.Context, m machine.Machine, survivors []string, to NewC
 			return s, requireMigratable(ctx, s, to)
 		}
 		intact, n := s.Result().Intact(), quorum.Size(len(s.Members.Nodes))
-		startable := datadir.Served(s.Genesis, s.Directory)
+		startable := files.Served(s.Genesis, s.Directory)
 		switch hasQuorum := startable && intact >= n.Quorum() && !s.Over && !s.OnlyDamaged && len(s.Chosen) == 0; {
 		case len(to.StateOf) > 0 && len(s.Chosen) == 0:
 			return nil, advice.Refuse("leave out --state-of", "these directories show no group whose states differ")

@@ -91,7 +91,7 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 	g.Sign(operator)
 	noError(t, os.WriteFile(path, g.Encode(), 0o600))
 	read, err := files.ReadGenesis(path)
-	if noError(t, err); read.Protocol != protocol.V2 || len(read.Clients) != len(clients) || len(read.Nodes) != 2000 {
+	if noError(t, err); read.Protocol != protocol.Newest || len(read.Clients) != len(clients) || len(read.Nodes) != 2000 {
 		t.Errorf("the genesis has protocol %d, %d clients and %d nodes", read.Protocol, len(read.Clients), len(read.Nodes))
 	}
 	if _, err := s.propose(NewCluster{Nodes: g.Nodes[:4]}); err == nil || !strings.Contains(err.Error(), "need at least") {
@@ -106,11 +106,11 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 // A backup copies group 0 first, and the other groups may have been upgraded since.
 func TestUpgradeDuringABackupReachesTheNewDirectory(t *testing.T) {
 	started := &directory.Upgrade{Upgrade: datadir.ThisBuild(protocol.Newest)}
-	for inherited, want := range map[*directory.Upgrade]int{nil: protocol.Newest, started: protocol.V2} {
+	for _, inherited := range []*directory.Upgrade{nil, started} {
 		s, policy := largeState(t, numberedKey("operator", 0), 8, nil), directory.FirstPolicy(protocol.V2)
 		s.Directory.Policy, s.Directory.Upgrade = &policy, inherited
 		g, err := s.propose(NewCluster{})
-		if noError(t, err); g.Protocol != want {
+		if noError(t, err); g.Protocol != protocol.Newest {
 			t.Errorf("with the upgrade %v in group 0, the genesis has protocol %d", inherited, g.Protocol)
 		}
 	}

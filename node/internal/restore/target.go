@@ -122,7 +122,7 @@ func (p *preparation) withPresent(ctx context.Context, s *directory.Snapshot, gr
 	if err != nil {
 		return err
 	}
-	state, err := backup.Present(ctx, reader, s, groups, work)
+	state, err := backup.Present(ctx, reader, groups, work)
 	if err != nil {
 		return err
 	}
