@@ -26,7 +26,7 @@ var flagRules = []flagRule{
 	{commands: "node drain, node remove, group resize, recover condemn", flags: "force", when: withFlag("propose"), reason: "with --propose; give it to `tagma proposal submit`"},
 	{commands: "node set", flags: "force", when: withFlag("capacity"), reason: "with --capacity"},
 	{commands: "node drain", flags: "force", when: withFlag("undo"), reason: "with --undo"},
-	{commands: "keyspace delete, recover, recover quorum", flags: "yes", when: withFlag("propose"), reason: "with --propose, which changes nothing"},
+	{commands: "keyspace delete, recover, recover quorum, migrate", flags: "yes", when: withFlag("propose"), reason: "with --propose, which changes nothing"},
 	{commands: "upgrade", flags: "operator", when: withoutFlag("yes", "propose"), reason: "without --yes"},
 	{commands: "proposal show, proposal sign", flags: "timeout via trust-age", when: withFlag("offline"), reason: "with --offline"},
 	{commands: "proposal sign", flags: "dir", when: withFlag("operator"), reason: "with --operator"},
@@ -42,8 +42,8 @@ var flagRules = []flagRule{
 	{commands: "restore", flags: "node organisation eligible ineligible pardon rehearsal spare-keys no-spare-keys accept-operators propose part proposal", when: namesFile, reason: "on a snapshot file, which is restored into the running cluster at once",
 		instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "operator", when: namesFile, reason: "on a snapshot file, which is restored with the client key"},
-	{commands: "restore, recover quorum", flags: "dir spare-keys", when: withFlag("part"), reason: "with --part, which creates no directory"},
-	{commands: "restore, recover quorum", flags: "operator", when: installsProposal, reason: "with --proposal, which has the signatures"},
+	{commands: "restore, recover quorum, migrate", flags: "dir spare-keys", when: withFlag("part"), reason: "with --part, which creates no directory"},
+	{commands: "restore, recover quorum, migrate", flags: "operator", when: installsProposal, reason: "with --proposal, which has the signatures"},
 	{commands: "backup", flags: "incremental allow-partial-transactions", when: withArgs(2), reason: "on the backup of a stopped node", instead: "leave it out, or back up the running cluster"},
 	{commands: "backup", flags: "cache-dir", when: withoutFlag("incremental"), reason: "without --incremental"},
 	{commands: "backup", flags: "dir timeout via trust-age", when: withArgs(2), reason: "on the backup of a stopped node"},
@@ -88,7 +88,7 @@ func withoutFlag(names ...string) func(invocation) bool {
 
 // installsProposal holds if a signed proposal founds a new cluster, which needs no operator's key.
 func installsProposal(in invocation) bool {
-	return in.has("proposal") && (len(in.args) == 0 || !restoresKeyspace(in))
+	return in.has("proposal") && (in.cmd.Name() != "restore" || !restoresKeyspace(in))
 }
 
 func withRevision(in invocation) bool {

@@ -159,6 +159,7 @@ var faultSuites = []faultSuite{
 		{line: fromParts, setup: withParts},
 		{line: "adopt $T/g/genesis.json $T/n", setup: withParts + fromParts},
 		{line: "backup $C/node-0 $T/b"},
+		{line: "migrate --from $C/node-0 --dir $T/new"},
 		{line: "backup prune $T/s --keep 1", setup: "copy $C/series $T/s"},
 	}},
 	{name: "survivor", start: twoNodes, offline: true, setup: "put a 1 $D", cases: []faultCase{

@@ -29,6 +29,9 @@ func TestMain(m *testing.M) {
 	if build := customMachines[os.Getenv(programVariable)]; build != nil {
 		servicecli.Main(build(false))
 	}
+	if fault := os.Getenv(faultVariable); fault != "" {
+		migrateWithFault(fault)
+	}
 	testcluster.Main(m)
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
-// PredecessorsDir has a subdirectory for each cluster from before a restore, named after its ID, with its genesis.
+// PredecessorsDir has a subdirectory for each cluster from before a restore or a migration, named after its ID, with its genesis.
 const PredecessorsDir = "predecessors"
 
 // Lineage is a valid genesis, followed by some of those from which it descends through

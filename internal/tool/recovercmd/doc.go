@@ -1,4 +1,4 @@
-// Package recovercmd is `tagma recover` and `tagma recover quorum`: their flags, their plans
+// Package recovercmd is `tagma recover`, `tagma recover quorum` and `tagma migrate`: their flags, their plans
 // and their text. A program with its own machine has the same commands,
 // through package servicecli. `tagma restore` shares the flags that describe a new cluster.
 //

@@ -1,5 +1,6 @@
-// Package recovery rebuilds a cluster or a group that has lost its quorum. Package node exports
-// it. A running node uses only the [Agent], with which it does its part in `tagma recover`.
+// Package recovery rebuilds a cluster or a group that has lost its quorum, and migrates a cluster whose
+// protocol version nodes no longer serve (migrate.go). Package node exports it.
+// A running node uses only the [Agent], with which it does its part in `tagma recover`.
 //
 // It reads the directories of nodes, and never changes what it reads:
 //
