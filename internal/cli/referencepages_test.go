@@ -65,6 +65,8 @@ func settingRows(t *testing.T) (rows []settingRow) {
 		case err == nil:
 		case strings.Contains(err.Error(), "on or off"):
 			row.Range = "`on`, `off`"
+		case strings.Contains(err.Error(), "only be set to off"):
+			row.Range = "`off`"
 		case numbers.MatchString(err.Error()):
 			limits := numbers.FindStringSubmatch(err.Error())
 			row.Range = "`" + limits[1] + "` to `" + limits[2] + "`"

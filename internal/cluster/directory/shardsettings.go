@@ -76,8 +76,3 @@ func (p *Policy) SplitFloor() Usage {
 	floor := p.Floor()
 	return Usage{floor.Bytes, floor.Load * 5 / 2}
 }
-
-// LaterSetting reports whether a setting needs protocol version 3.
-func LaterSetting(name string) bool {
-	return name == CopyRateName || name == BalanceFloorName || name == ShardBytesName || name == HistoryName
-}

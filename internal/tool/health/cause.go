@@ -47,7 +47,7 @@ func causeOfFailure(failure string) Cause {
 	return OtherCause
 }
 
-// readState reads a message.Report.State that is not empty. Released nodes send these texts.
+// readState reads a message.Report.State that is not empty. Nodes of the last release send these texts too.
 func readState(state string) (verdict string, _ Cause, reason string) {
 	begins := func(prefix string) bool { return strings.HasPrefix(state, prefix) }
 	reason = OneLine(strings.TrimPrefix(state, downPrefix))

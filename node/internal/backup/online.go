@@ -146,12 +146,9 @@ func (c *runningCluster) attempt(ctx context.Context, backUp func() error) (err 
 	return err
 }
 
-// record tells group 0 of a backup that is durable, if its protocol keeps that. checked has
+// record tells group 0 of a backup that is durable. checked has
 // the series that the backup has scrubbed, if any.
 func (c *runningCluster) record(ctx context.Context, s *workcopy.State, r directory.BackupRecord, checked ...directory.SeriesDamage) error {
-	if !s.Directory.RecordsBackups() {
-		return nil
-	}
 	r.Time, r.Groups = s.Oldest(), len(s.Parts)
 	latest, err := c.Conn.Directory(ctx)
 	if err != nil {

@@ -15,7 +15,8 @@ func testAccusations(c *cluster) {
 	c.awaitEvidence(" signed ")
 	c.eventually(0, "convicted (removal: disabled)", "node ls")
 	c.eventually(0, "complete", "node drain 4 --wait")
-	c.Stop(0, 1, 2, 3, 4)
+	testcluster.Until(c.t, "the end of the liar's process", c.Node(4).Exited)
+	c.Stop(0, 1, 2, 3)
 	for id := range 4 {
 		c.Start(id, c.binary)
 	}
