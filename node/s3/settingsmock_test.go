@@ -35,7 +35,6 @@ type Trial struct {
 	// Environment is all that a program needs. Of two values of a variable, the later counts.
 	Environment []string
 
-	t      testing.TB
 	secret string
 
 	mu      sync.Mutex
@@ -45,7 +44,7 @@ type Trial struct {
 // Start prepares a trial. In the texts of a case, {http} and {https} stand for the mock's two
 // endpoints, {ca} for its certificate, and {home} for the directory with the files.
 func (c Case) Start(t testing.TB) *Trial {
-	trial, home := &Trial{t: t, secret: cmp.Or(c.Secret, "secret")}, t.TempDir()
+	trial, home := &Trial{secret: cmp.Or(c.Secret, "secret")}, t.TempDir()
 	plain, secure := httptest.NewServer(trial), httptest.NewUnstartedServer(trial)
 	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
 	secure.StartTLS()
