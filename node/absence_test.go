@@ -155,31 +155,26 @@ func wantEnd(t *testing.T, n *Node, want error) {
 func TestNodeTrustAge(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for _, version := range []int{client.ProtocolVersion, client.NewestProtocol()} {
-		t.Run(fmt.Sprint("protocol ", version), func(t *testing.T) {
-			t.Parallel()
-			c := newCluster(t, 4, func(g *client.Genesis) {
-				g.Protocol, g.Created = version, time.Now().Add(-48*time.Hour).UTC().Format(time.RFC3339)
-			})
-			day := Options{Dir: c.dirs[3], TrustAge: 24 * time.Hour}
-			if _, err := Start(day); !errors.Is(err, client.ErrTrustExpired) || !errors.Is(Join(t.Context(), day), client.ErrTrustExpired) {
-				t.Fatalf("an unconfirmed node starts with %v, or joins", err)
-			}
-			c.start(0, 1, 2)
-			var err error
-			c.nodes[3], err = Start(Options{Dir: day.Dir, TrustAge: 72 * time.Hour})
-			noError(t, err)
-			pollUntil(t, "the node has confirmed the membership", func() bool {
-				_, err := os.Stat(filepath.Join(day.Dir, files.ConfirmedFile))
-				return err == nil
-			})
-			c.stop(3, 2, 1, 0)
-			n, err := Start(day)
-			noError(t, err)
-			n.keepTrust(t.Context(), time.Now().Add(100*time.Millisecond-day.TrustAge))
-			wantEnd(t, n, client.ErrTrustExpired)
-		})
+	c := newCluster(t, 4, func(g *client.Genesis) {
+		g.Created = time.Now().Add(-48 * time.Hour).UTC().Format(time.RFC3339)
+	})
+	day := Options{Dir: c.dirs[3], TrustAge: 24 * time.Hour}
+	if _, err := Start(day); !errors.Is(err, client.ErrTrustExpired) || !errors.Is(Join(t.Context(), day), client.ErrTrustExpired) {
+		t.Fatalf("an unconfirmed node starts with %v, or joins", err)
 	}
+	c.start(0, 1, 2)
+	var err error
+	c.nodes[3], err = Start(Options{Dir: day.Dir, TrustAge: 72 * time.Hour})
+	noError(t, err)
+	pollUntil(t, "the node has confirmed the membership", func() bool {
+		_, err := os.Stat(filepath.Join(day.Dir, files.ConfirmedFile))
+		return err == nil
+	})
+	c.stop(3, 2, 1, 0)
+	n, err := Start(day)
+	noError(t, err)
+	n.keepTrust(t.Context(), time.Now().Add(100*time.Millisecond-day.TrustAge))
+	wantEnd(t, n, client.ErrTrustExpired)
 }
 
 func TestRetiredKeysLoseAccess(t *testing.T) {

@@ -156,7 +156,7 @@ func (f *filer) close() {
 }
 
 // record keeps an item of the replica's evidence pool, and makes an accusation of a signed one.
-// Protocol 1 has no directory that could end an accusation.
+// An accusation needs a directory, which alone can end it.
 func (r *replica) record(e *message.Evidence, dropped []wire.Digest) {
 	if r.filer != nil {
 		r.filer.record(e, dropped)

@@ -61,7 +61,7 @@ func flipFolder(t *testing.T, dir string) {
 		t.Fatal("a folder that knows later epochs is wanted", err)
 	}
 	copied := filepath.Join(t.TempDir(), "copy")
-	names := []string{files.FormatFile, fileKey, files.GenesisFile, membersFile(want.Genesis)}
+	names := []string{files.FormatFile, fileKey, files.GenesisFile, files.DirectoryFile}
 	for _, name := range names {
 		raw, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {

@@ -121,10 +121,8 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 	all.gauge("tagma_wal_bytes", "Size of the write-ahead log.", float64(s.walBytes))
 	all.emit("tagma_wal_repairs_total", "Repairs of corruption in the write-ahead log.", prometheus.CounterValue, float64(s.walRepairs))
 	all.gauge("tagma_directory_version", "Version of this node's copy of the cluster directory.", float64(s.directory.Version))
-	if s.directory.RecordsBackups() {
-		all.gauge("tagma_last_backup_timestamp_seconds", "Time of the state in the last recorded backup; 0 if there is none.", float64(s.directory.LastBackupTime())/1000)
-		all.gauge("tagma_backup_damaged_files", "Missing or corrupt files that backups have found in their series.", float64(s.directory.LastBackup.DamagedFiles()))
-	}
+	all.gauge("tagma_last_backup_timestamp_seconds", "Time of the state in the last recorded backup; 0 if there is none.", float64(s.directory.LastBackupTime())/1000)
+	all.gauge("tagma_backup_damaged_files", "Missing or corrupt files that backups have found in their series.", float64(s.directory.LastBackup.DamagedFiles()))
 	collectLiars(all, s.accused, s.directory)
 	all.gauge("tagma_hosted_groups", "Groups of which this node is a member.", float64(len(s.replicas)))
 	all.flag("tagma_disk_full", "Whether the node rejects writes for lack of disk space.", s.diskFull)

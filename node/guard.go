@@ -20,7 +20,7 @@ const askTimeout = 2 * time.Second
 
 // machineGuard keeps a node from taking part with the wrong machine. A used
 // directory decides by its contents. An empty one follows its peers, or, if they
-// are too old to answer, the first state that it fetches from them.
+// do not answer, the first state that it fetches from them.
 type machineGuard struct {
 	check     *datadir.MachineCheck
 	group     machineid.Group

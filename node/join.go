@@ -75,7 +75,7 @@ func join(ctx context.Context, o Options, failed func(*keyRefusal)) error {
 			return err
 		}
 		o.Log.Info("waiting until this node is a member", "node", f.ID)
-		return f.await(ctx, f.Key, o)
+		return f.awaitListed(ctx, f.Key, o)
 	case err != nil:
 		return err
 	case !f.Genesis.Renewal:
@@ -91,7 +91,7 @@ func join(ctx context.Context, o Options, failed func(*keyRefusal)) error {
 	o.Log.Info("this node comes back under a new key", "node", f.ID)
 	if begun == nil { // the group may have done it, and may not know the old key any more
 		asking, cancel := context.WithTimeout(ctx, 2*time.Second)
-		err = f.await(asking, next, o)
+		err = f.awaitListed(asking, next, o)
 		cancel()
 	}
 	if begun != nil || err != nil {
@@ -185,17 +185,15 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options, 
 		trying, cancel := context.WithTimeout(ctx, 10*time.Second)
 		err := f.rotate(trying, c, wanted)
 		cancel()
-		switch {
-		case f.unserved(err) != nil:
-			return f.unserved(err)
-		case slices.Contains(c.Config().Members, wanted.Public()) && !f.HasDirectory():
-			return files.WriteEpochs(f.Path, c.ControlPlane().Closings())
-		case errors.Is(err, ErrReplaced) || err != nil && f.retired(ctx, wanted.Public(), o):
+		if refusal := f.unserved(err); refusal != nil {
+			return refusal
+		}
+		if err != nil && f.retired(ctx, wanted.Public(), o) {
 			return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
 		}
 		if err == nil { // group 0 has yet to allow it, and something may come in between
 			asking, cancel := context.WithTimeout(ctx, 10*time.Second)
-			err = f.await(asking, next, o)
+			err = f.awaitListed(asking, next, o)
 			if cancel(); err == nil || ctx.Err() != nil {
 				return err
 			}
@@ -207,7 +205,7 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options, 
 			o.Log.Warn("the group has not accepted the new key yet; retrying", "error", err)
 		}
 		asking, cancel := context.WithTimeout(ctx, 2*time.Second) // it may have, and not know the old key any more
-		err = f.await(asking, next, o)
+		err = f.awaitListed(asking, next, o)
 		cancel()
 		if err == nil {
 			return nil
@@ -221,33 +219,6 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options, 
 			return err
 		}
 	}
-}
-
-// await waits until the group has taken a key in.
-func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) error {
-	if f.HasDirectory() {
-		return f.awaitListed(ctx, key, o)
-	}
-	c, err := f.open(key, o)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	var chain []*message.Closing
-	in := func(x *message.Closing) bool {
-		conf, err := placement.Decode(x.Next)
-		return err == nil && slices.Contains(conf.Keys(), auth.NewSigner(key).Public())
-	}
-	if err := c.ControlPlane().Await(ctx, func(*placement.Configuration) bool {
-		chain = c.ControlPlane().Closings()
-		return slices.ContainsFunc(chain, in)
-	}); err != nil {
-		return err
-	}
-	if !in(chain[len(chain)-1]) { // no key comes back
-		return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
-	}
-	return files.WriteEpochs(f.Path, chain)
 }
 
 // chain is what the host of a newcomer needs to know of the epochs before its first. One

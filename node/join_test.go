@@ -92,23 +92,7 @@ func (c *cluster) settled(id int, as ...int) {
 func TestReturnOfAnAmnesiac(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for _, version := range []int{client.ProtocolVersion, client.NewestProtocol()} {
-		t.Run(fmt.Sprint("protocol ", version), func(t *testing.T) {
-			t.Parallel()
-			returnOfAnAmnesiac(t, newCluster(t, 4, func(g *client.Genesis) { g.Protocol, g.Renewal = version, true }))
-		})
-	}
-}
-
-// membersFile is the file from which a node directory knows the current members.
-func membersFile(g *client.Genesis) string {
-	if g.Protocol == client.ProtocolVersion {
-		return files.EpochsFile
-	}
-	return files.DirectoryFile
-}
-
-func returnOfAnAmnesiac(t *testing.T, c *cluster) {
+	c := newCluster(t, 4, func(g *client.Genesis) { g.Renewal = true })
 	c.start(0, 1, 2, 3)
 	a := c.app("default")
 	for i := range 20 {

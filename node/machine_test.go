@@ -165,26 +165,17 @@ func TestOfflineToolsWithoutTheMachine(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {
 		m          machine.Machine
-		signed     bool
 		afterCrash error
-	}{{wrapper{}, true, nil}, {wrapper{}, false, ErrWrongMachine}, {appender{}, true, ErrWrongMachine}} {
-		t.Run(fmt.Sprintf("%T,checkpoint=%v", x.m, x.signed), func(t *testing.T) {
-			c := newCluster(t, 1, func(g *client.Genesis) {
-				if !x.signed {
-					g.Protocol, g.Params.QuietTicks = 1, 6000 // later versions sign their first slot at once
-				}
-			})
+	}{{wrapper{}, nil}, {appender{}, ErrWrongMachine}} {
+		t.Run(fmt.Sprintf("%T", x.m), func(t *testing.T) {
+			c := newCluster(t, 1)
 			c.startMachine(x.m, 0)
 			_, err := c.app("default").Do(t.Context(), kv.Put{Key: []byte("k")}.Encode())
-			if c.check(err); x.signed {
-				c.checkpointed(0)
-			}
+			c.check(err)
+			c.checkpointed(0)
 			for dir, want := range map[string]error{c.crashCopy(0): x.afterCrash, c.dirs[0]: nil} {
 				if _, err := Salvage(t.TempDir(), []string{dir}); !errors.Is(err, want) {
 					t.Errorf("Salvage: got %v, want %v", err, want)
-				}
-				if !x.signed {
-					continue
 				}
 				backup := t.TempDir()
 				if _, err := WriteBackup(nil, dir, backup); !errors.Is(err, want) {
@@ -263,7 +254,7 @@ func TestEmptyDirectoryOfACustomCluster(t *testing.T) {
 		c.wantRefusal(Options{Dir: c.dirs[3]}, ErrWrongMachine)
 	}
 
-	// Peers of the first release do not name their machine. The fetched state does.
+	// The peers may not name their machine. The fetched state does.
 	for _, n := range c.nodes[:3] {
 		n.turn.Lock()
 		n.machine.answers[machineid.Query] = nil

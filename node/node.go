@@ -91,8 +91,8 @@ type Options struct {
 	AuditReads bool
 	// AuditReopen makes the node reopen AuditLog for each signal; see signal.Notify. It must not be closed.
 	AuditReopen <-chan os.Signal
-	// AcceptRollback lets a group whose states differ serve again although its versions cannot jump, because it runs
-	// protocol 6 or older, or a machine that is no machine.Bumper. Acknowledged writes may then be lost unnoticed.
+	// AcceptRollback lets a group whose states differ serve again although its versions cannot jump, because its
+	// machine is no machine.Bumper. Acknowledged writes may then be lost unnoticed.
 	AcceptRollback bool
 
 	endpoints *endpoints // of Run; nil: the node has its own
@@ -345,7 +345,7 @@ func (n *Node) recover() error {
 	o.MissedLinks, o.Accusations, o.Meter = n.warnOfMissedLinks, n.accusations.report, copyMeter{n}
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()
-	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires, build: buildOf(n.o.Machine),
+	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, log: n.o.Log, required: f.Requires, build: buildOf(n.o.Machine),
 		machines: protocol.MachineRangeOf(n.o.Machine), directoryMachine: f.Directory.Policy.MachineVersion(), requiredMachine: f.RequiresMachine}
 	n.agent = recovery.NewAgent(recovery.AgentOptions{Dir: n.o.Dir, Genesis: f.Genesis, Machine: n.o.Machine, Log: n.o.Log, FS: d.fsys, Memory: d.memory,
 		InRound: func(do func(*multihost.Node)) { n.inRound(func() { do(n.core) }) }})

@@ -48,7 +48,7 @@ func (n *Node) isolated() bool {
 	defer n.wake() // a frame that arrives meanwhile is left to the holder of the loop lock
 	n.turn.Lock()
 	defer n.turn.Unlock()
-	if n.over || !n.folder.HasDirectory() {
+	if n.over {
 		return false
 	}
 	down, mismatched := 0, false

@@ -134,13 +134,13 @@ func TestIdleNodeStopsBeforeItsDiskIsFull(t *testing.T) {
 
 func TestNodeSupportsOnlyTheUpgradesOfItsBuild(t *testing.T) {
 	t.Parallel()
-	dir := newCluster(t, 1, func(g *client.Genesis) { g.Protocol = protocol.V2 }).dirs[0]
+	dir := newCluster(t, 1).dirs[0]
 	before := fileSums(t, dir)
-	v := versions{dir: dir, required: protocol.V2, log: slog.New(slog.DiscardHandler)}
+	v := versions{dir: dir, log: slog.New(slog.DiscardHandler)}
 	for u, want := range map[protocol.Upgrade]string{
-		{Version: protocol.Oldest}:     "supports only",
+		{Version: 0}:                   "supports only",
 		{Version: protocol.Newest + 1}: "supports only",
-		{Version: protocol.V3}:         "different state roots",
+		{Version: protocol.Newest}:     "different state roots",
 	} {
 		if v.support(u) || !strings.Contains(v.refused, want) || !maps.Equal(before, fileSums(t, dir)) {
 			t.Errorf("version %d: it is supported, or the directory is marked, or the reason is %q", u.Version, v.refused)
@@ -150,9 +150,9 @@ func TestNodeSupportsOnlyTheUpgradesOfItsBuild(t *testing.T) {
 
 func TestNodeSupportsOnlyTheMachineVersionsOfItsProgram(t *testing.T) {
 	t.Parallel()
-	dir := newCluster(t, 1, func(g *client.Genesis) { g.Protocol = protocol.V6 }).dirs[0]
+	dir := newCluster(t, 1).dirs[0]
 	v := versions{dir: dir, log: slog.New(slog.DiscardHandler), machines: protocol.MachineRange{Oldest: 2, Newest: 3}}
-	policy, u := directory.FirstPolicy(protocol.V6), datadir.ThisBuild(protocol.V6)
+	policy, u := directory.FirstPolicy(protocol.Newest), datadir.ThisBuild(protocol.Newest)
 	for _, c := range []struct{ inForce, next, marked int }{{1, 2, 0}, {2, 4, 0}, {2, 3, 3}} {
 		policy.RaiseMachineVersion(c.inForce)
 		noError(t, v.follow(&policy))

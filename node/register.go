@@ -129,16 +129,6 @@ func (f *folder) someAddresses(o Options) (addresses []string) {
 // rotate asks the cluster once to put the key next in the place of this node's.
 func (f *folder) rotate(ctx context.Context, c *client.Client, next auth.Signer) error {
 	old := auth.NewSigner(f.Key)
-	if !f.HasDirectory() {
-		m := c.ControlPlane().Members()
-		seat := slices.Index(m.Keys(), old.Public())
-		if seat < 0 {
-			return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
-		}
-		member := m.Nodes[seat]
-		member.Key = next.Public()
-		return c.ControlPlane().Change(ctx, m.Replace(seat, member), old, next)
-	}
 	raw, err := c.Do(ctx, control.EncodeOp(0, &control.Renew{Renewal: directory.NewRenewal(c.Config().Cluster, old, next)}))
 	var result control.Result
 	if err == nil {
@@ -153,7 +143,7 @@ func (f *folder) rotate(ctx context.Context, c *client.Client, next auth.Signer)
 // retired asks whether the directory has retired this node's key in favour of another than next.
 func (f *folder) retired(ctx context.Context, next auth.PublicKey, o Options) bool {
 	identity, err := transport.NewIdentity(f.Key)
-	if err != nil || !f.HasDirectory() {
+	if err != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -175,7 +165,7 @@ func (f *folder) logStop(log *slog.Logger, err error) {
 
 // ownRecord returns what the directory says of this node, or nil.
 func (f *folder) ownRecord() *directory.Node {
-	return cmp.Or(f.Directory.NodeOf(auth.NewSigner(f.Key).Public()), f.Directory.Node(f.ID)) // protocol 1 lists only the founders' keys
+	return cmp.Or(f.Directory.NodeOf(auth.NewSigner(f.Key).Public()), f.Directory.Node(f.ID)) // an outdated copy may not list the key
 }
 
 // whyRetired returns ErrReplaced, with another next step if the node is still registered. Nobody may

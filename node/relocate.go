@@ -99,7 +99,7 @@ func relocated(ctx context.Context, o Options, failure error) bool {
 	}
 	defer func() { _ = lock.Close() }() // nothing is written to it
 	f, err := openFolder(o.Dir)
-	if err != nil || !f.listensAsRegistered(o) || !f.HasDirectory() {
+	if err != nil || !f.listensAsRegistered(o) {
 		return false
 	}
 	identity, err := transport.NewIdentity(f.Key)

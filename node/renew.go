@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
-	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,11 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/internal/host"
-	"github.com/tagma-db/tagma/internal/pbft"
-	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -106,11 +100,9 @@ func othersReady(ctx context.Context, o Options) error {
 	defer c.Close()
 	asking, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	dir := f.Directory.Snapshot
-	if f.HasDirectory() {
-		if dir, err = c.Latest(asking); err != nil {
-			return err
-		}
+	dir, err := c.Latest(asking)
+	if err != nil {
+		return err
 	}
 	for _, group := range cmp.Or(dir.Node(f.ID), &directory.Node{}).Groups {
 		g := dir.Groups[group]
@@ -127,9 +119,6 @@ func othersReady(ctx context.Context, o Options) error {
 				return fmt.Errorf("node %d is not ready: %q", id, p.Report.State)
 			}
 		}
-	}
-	if !f.HasDirectory() {
-		return nil
 	}
 	return othersLinked(ctx, c, dir, f.ID)
 }
@@ -163,18 +152,7 @@ func (n *Node) renew(key ed25519.PrivateKey) {
 		}
 	}
 	n.o.Log.Info("requesting key rotation")
-	r, own, renewed := n.replica(0), auth.NewSigner(n.folder.Key), auth.NewSigner(key)
-	if r == nil || n.folder.HasDirectory() {
-		n.core.Renew(renewed)
-		return
-	}
-	member := r.conf.Nodes[r.seat]
-	member.Key = renewed.Public()
-	q := message.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
-	binary.BigEndian.PutUint64(q.Session[:], uint64(time.Now().UnixMilli()))
-	rand.Read(q.Session[8:])
-	op := placement.Sign(r.cfg.Cluster, r.conf.Replace(r.seat, member), own, renewed)
-	r.host.Receive(host.Source{Replica: pbft.FromClient, Client: own.Public()}, message.NewRequest(r.cfg, own, q, [][]byte{op}).Frame())
+	n.core.Renew(auth.NewSigner(key))
 }
 
 // replaced says why this node's key is no member's any more: it was renewed, or

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"crypto/ed25519"
 	"errors"
 	"log/slog"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testport"
@@ -28,12 +26,12 @@ type operatedCluster struct {
 	ctx      context.Context // ends only if the test hangs
 }
 
-func newOperatedCluster(t *testing.T, nodes, version int) operatedCluster {
+func newOperatedCluster(t *testing.T, nodes int) operatedCluster {
 	operator := auth.NewSigner(newKey(t))
 	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	t.Cleanup(cancel)
 	return operatedCluster{newCluster(t, nodes, func(g *client.Genesis) {
-		g.Protocol, g.Operators = version, []string{operator.Public().String()}
+		g.Operators = []string{operator.Public().String()}
 	}), operator, ctx}
 }
 
@@ -46,29 +44,9 @@ func (c operatedCluster) changeLast(app *client.Client, edit func(*placement.Nod
 	noError(c.t, app.ControlPlane().Change(c.ctx, m.Replace(3, last), c.operator, nil))
 }
 
-func TestReplacedKeyDoesNotReturnUnderProtocol1(t *testing.T) {
-	t.Parallel()
-	c, replaced := newOperatedCluster(t, 4, protocol.Oldest), newKey(t)
-	c.start(0, 1, 2)
-	app := c.app(string(pbft.ClusterKeyspace))
-	for _, key := range []ed25519.PrivateKey{replaced, newKey(t)} {
-		c.changeLast(app, func(n *placement.Node) { n.Key = auth.NewSigner(key).Public() })
-	}
-	o := Options{Dir: c.dirs[3], Log: slog.New(slog.DiscardHandler)}
-	f, err := openFolder(o.Dir)
-	noError(t, err)
-	f.Epochs = app.ControlPlane().Closings()
-	if err := f.await(c.ctx, replaced, o); !errors.Is(err, ErrReplaced) {
-		t.Errorf("a newcomer that was replaced before it started: %v", err)
-	}
-	if err := f.renew(c.ctx, newKey(t), o, func(*keyRefusal) {}); !errors.Is(err, ErrReplaced) {
-		t.Errorf("the rotation of a replaced key: %v", err)
-	}
-}
-
 func TestNodeThatHasMissedAChangeConfirmsNothing(t *testing.T) {
 	t.Parallel()
-	c := newOperatedCluster(t, 4, protocol.Newest)
+	c := newOperatedCluster(t, 4)
 	c.start(0, 1, 2)
 	c.changeLast(c.app(string(pbft.ClusterKeyspace)), func(n *placement.Node) { n.Zone = "elsewhere" })
 	for id := range 3 { // or the read could be answered by members that have not entered the epoch
@@ -86,7 +64,7 @@ func TestNodeThatHasMissedAChangeConfirmsNothing(t *testing.T) {
 // A rotation restarts the node, and the group would lose its quorum.
 func TestNoRotationWhileAnotherMemberCannotVote(t *testing.T) {
 	t.Parallel()
-	c := newOperatedCluster(t, 4, protocol.Newest)
+	c := newOperatedCluster(t, 4)
 	c.start(0, 1, 2)
 	c.write(c.app("default"), "k", "v")
 	c.awaitObstacle("node 3 does not answer")
@@ -109,7 +87,7 @@ func (c operatedCluster) awaitObstacle(want string) {
 // so the next epoch has no quorum with which to record the change, and it stays pending.
 func TestKeyThatAnOperatorReplacesNeitherRotatesNorJoins(t *testing.T) {
 	t.Parallel()
-	c := newOperatedCluster(t, 4, protocol.Newest)
+	c := newOperatedCluster(t, 4)
 	c.start(0, 1, 3)
 	o := Options{Dir: c.dirs[3], Log: slog.New(slog.DiscardHandler)}
 	f, err := openFolder(o.Dir)

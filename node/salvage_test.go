@@ -15,6 +15,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
@@ -180,7 +181,7 @@ func TestSalvageWithoutEpochs(t *testing.T) {
 	c.settled(2, 0)
 	at, _ := c.standing(2)
 	c.stop(0, 1, 2, 3)
-	if err := errors.Join(os.RemoveAll(filepath.Join(c.dirs[2], "epochs")), os.Remove(filepath.Join(c.dirs[2], membersFile(c.genesis)))); err != nil {
+	if err := errors.Join(os.RemoveAll(filepath.Join(c.dirs[2], "epochs")), os.Remove(filepath.Join(c.dirs[2], files.DirectoryFile))); err != nil {
 		t.Fatal(err)
 	}
 	if s, err := Salvage(t.TempDir(), []string{c.dirs[2], c.dirs[3]}); err != nil || s.State.Seq < at.Executed {

@@ -242,8 +242,8 @@ var linkActions = map[string]func(*keyLink) bool{
 		_, temporary, err := ed25519.GenerateKey(nil)
 		noError(l.c.t, err)
 		d := auth.Delegate(auth.NewSigner(l.key), l.c.cfg.Cluster, auth.NewSigner(temporary).Public(), time.Now().Add(time.Hour).UnixMilli())
-		identity, err := transport.NewDelegatingIdentity(l.key, transport.Delegations{
-			For: func(wire.Digest, bool) (ed25519.PrivateKey, *auth.Delegation, error) { return temporary, d, nil }})
+		identity, err := transport.NewDelegatingIdentity(l.key,
+			func(wire.Digest, bool) (ed25519.PrivateKey, *auth.Delegation, error) { return temporary, d, nil })
 		noError(l.c.t, err)
 		return l.c.dial(l.key, identity, runningNode) != nil
 	},
@@ -337,7 +337,7 @@ func TestTunnelEndsWhenItsKeyIsReplaced(t *testing.T) {
 	}
 }
 
-// These keys are those that the other tests lack: of protocol 1, destroyed, or replaced in this node's own group.
+// These keys are those that the other tests lack: unknown to the directory, destroyed, or replaced in this node's own group.
 func TestStandingOfKeys(t *testing.T) {
 	founder, successor := auth.PublicKey{1}, auth.PublicKey{2}
 	for name, x := range map[string]struct {

@@ -28,14 +28,13 @@ var ErrOtherVersion = protocol.ErrOtherVersion
 // consents to an operator's order, and keeps FORMAT from falling behind the state.
 // The loop lock guards it.
 type versions struct {
-	dir       string
-	signer    auth.Signer
-	operators []auth.PublicKey
-	build     string // see buildOf
-	log       *slog.Logger
-	active    int    // version that was last logged
-	required  int    // version that FORMAT requires
-	refused   string // why it last failed to support an upgrade
+	dir      string
+	signer   auth.Signer
+	build    string // see buildOf
+	log      *slog.Logger
+	active   int    // version that was last logged
+	required int    // version that FORMAT requires
+	refused  string // why it last failed to support an upgrade
 
 	machines         protocol.MachineRange // that the program supports
 	activeMachine    int                   // like active
@@ -100,7 +99,7 @@ func (v *versions) require(version, machineVersion int) error {
 // have the version of the machine that runs until then.
 func (v *versions) prepare(u protocol.Upgrade) error {
 	switch {
-	case u.Version <= protocol.Oldest || u.Version > protocol.Newest:
+	case !fingerprint.Known(u.Version):
 		return fmt.Errorf("its build supports only protocol version %d", protocol.Newest)
 	case u.Fingerprint != fingerprint.Of(u.Version):
 		return fmt.Errorf("its build computes different state roots for protocol version %d", u.Version)
@@ -137,21 +136,19 @@ func (v *versions) answer(cfg *message.Config, h *host.Host, op []byte) []byte {
 	return status.Encode()
 }
 
-// consent signs the upgrade that the operators have ordered: protocol 2 by a founder's
-// order, and later versions by a proposal that group 0 would execute now.
+// consent signs the upgrade that the operators have ordered, by a proposal that group 0 would execute now.
 func (v *versions) consent(cfg *message.Config, plane host.Plane, order []byte) ([]byte, error) {
-	group := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Operators: v.operators}
-	upgrade, err := group.OpenOrder(order, auth.Ed25519{})
-	if _, tag := control.PeekOp(order); tag == control.TagEnable && plane.State() != nil {
-		upgrade, err = plane.State().OpenOrder(plane.Env(), order, time.Now().UnixMilli())
+	if _, tag := control.PeekOp(order); tag != control.TagEnable || plane.State() == nil {
+		return nil, wire.ErrMalformed
 	}
+	upgrade, err := plane.State().OpenOrder(plane.Env(), order, time.Now().UnixMilli())
 	if err == nil {
 		err = v.prepare(upgrade)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return group.Consent(upgrade, v.signer), nil
+	return protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch}.Consent(upgrade, v.signer), nil
 }
 
 func (r *replica) query(op []byte) []byte {

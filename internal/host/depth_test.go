@@ -12,7 +12,6 @@ type distantSources struct {
 	due   map[message.Ticks][]letter
 	free  [3]message.Ticks // when each source's link has sent all that it has
 	bytes [3]int
-	edit  func(x *letter) // may be nil
 }
 
 // sourceRate is 10 MB a second, in bytes per tick.
@@ -21,9 +20,6 @@ const sourceRate = 100_000
 func newDistantSources(t *testing.T, rows sizedRows, roundTrips [3]message.Ticks) *distantSources {
 	d := &distantSources{slowDownlink: newSlowDownlink(t, rows, 0), due: map[message.Ticks][]letter{}}
 	d.drop = func(x letter) bool {
-		if d.edit != nil {
-			d.edit(&x)
-		}
 		from, size := x.frame.Author, len(x.frame.Raw())
 		d.bytes[from] += size
 		d.free[from] = max(d.free[from], d.now) + message.Ticks((size+sourceRate/2)/sourceRate)
@@ -65,35 +61,30 @@ func TestTransferFillsALongPath(t *testing.T) {
 	}
 }
 
-// A source of v0.7 would drop a fifth fetch that waits, and the transfer would wait for its timeout.
-func TestReleasedSourceGetsThreeFetches(t *testing.T) {
+// Otherwise a learner of v0.8 would keep to three fetches.
+func TestSourceConfirmsItsDeepQueue(t *testing.T) {
 	t.Parallel()
-	d, questions := newDistantSources(t, sizedRows{3, 250_000}, [3]message.Ticks{30, 1 << 20, 1 << 20}), 0
-	d.edit = func(x *letter) {
-		if b := d.blob(*x); b.ID == deepQueueID {
-			questions++
-			b.Items = [][]byte{[]byte("the head")}
-			x.frame = b.Frame(d.cfg, int(x.frame.Author))
+	d, confirmed := newDistantSources(t, sizedRows{3, 250_000}, [3]message.Ticks{30, 1 << 20, 1 << 20}), false
+	delay, asked := d.drop, false
+	d.drop = func(x letter) bool {
+		if b := d.blob(x); b.ID == deepQueueID {
+			confirmed = b.Held && len(b.Items) == 0
 		}
+		return delay(x)
 	}
-	most := 0
-	d.copyState(func(x *transfer) { most = max(most, x.sources[0].asked) })
-	if most != askEach || questions != 1 {
-		t.Errorf("it had up to %d fetches, and was asked %d times about its queue", most, questions)
-	}
-}
-
-// A source of v0.7 also answers without items, if it has released the state meanwhile.
-func TestSourceWithoutTheStateGetsThreeFetches(t *testing.T) {
-	p := sourcePath{quickest: 31, queue: queueShallow}
-	p.noteQueue(&message.StateBlob{ID: deepQueueID})
-	if p.depth() != askEach {
-		t.Errorf("it may have %d fetches", p.depth())
+	d.copyState(func(x *transfer) {
+		if !asked {
+			asked = true
+			x.send(0, &message.StateFetch{ID: deepQueueID, Seq: x.target.Seq, Part: message.StateHead})
+		}
+	})
+	if !confirmed {
+		t.Error("the answer is missing, or has items")
 	}
 }
 
 func TestSourceThatTimesOutGetsThreeFetches(t *testing.T) {
-	x := &transfer{sources: []source{{path: sourcePath{quickest: 31, queue: queueDeep}}}, asks: []*ask{{}}}
+	x := &transfer{sources: []source{{path: sourcePath{quickest: 31, deep: true}}}, asks: []*ask{{}}}
 	before := x.sources[0].path.depth()
 	x.expire()
 	if after := x.sources[0].path.depth(); before != 30 || after != askEach {

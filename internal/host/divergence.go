@@ -17,7 +17,7 @@ import (
 
 // When the states of correct replicas differ, f+1 of them can acknowledge results that the group does not keep. A
 // restart with one program executes the last slots again, so it may refuse an acknowledged write, and give its
-// revision or token to another. Clients must not go on as if nothing had happened. From protocol 7 on:
+// revision or token to another. Clients must not go on as if nothing had happened. So:
 //
 //  1. A member that knows of such results states a rollback. It knows of them from the verdict NoQuorum, or if
 //     f+1 members have signed against a quorum. A group that has stopped serving still orders these statements.
@@ -30,7 +30,7 @@ import (
 // group stops at slot 12, and rolls back in slot 13. After a restart with the old program, that write is refused
 // everywhere. The next token is about 10^12, and a follower that has seen the write's event must read again.
 //
-// An older protocol, or a machine that is no machine.Bumper, cannot jump. Its restarted members sign only
+// A machine that is no machine.Bumper cannot jump. Its restarted members sign only
 // with Options.AcceptRollback.
 
 // OwesRollback reports whether this member should state a rollback.

@@ -35,7 +35,7 @@ func (t *transfer) expire() {
 		}
 		s := &t.sources[a.to]
 		rest := s.rest(a)
-		s.path.forgetQueue()
+		s.path.deep = false
 		if s.ended(a); a.long() {
 			s.timer.Expired()
 		} else {

@@ -14,7 +14,7 @@ import (
 
 const (
 	// anySlot in a message.StateFetch asks for whatever the peer has stored at each position, with an
-	// empty item where it has nothing. An older release answers that it lacks that checkpoint.
+	// empty item where it has nothing.
 	anySlot = 1 << 62
 	// repairIDs is set in the IDs of a repair's fetches, and in none of a transfer.
 	repairIDs = 1 << 63

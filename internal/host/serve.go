@@ -25,7 +25,7 @@ const (
 )
 
 // keepAliveID marks a fetch that only keeps a state from being released. It takes no place in
-// the queue and gets no answer. An older release answers it, and keeps the state too.
+// the queue and gets no answer.
 const keepAliveID = 1<<64 - 1
 
 // serving is the fetches of a state that wait here.

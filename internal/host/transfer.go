@@ -368,10 +368,6 @@ func (s *stateSync) receive(from int, f *wire.Frame, b *message.StateBlob, accus
 	if s.repair.receive(from, f, b) || t == nil || t.done {
 		return
 	}
-	if b.ID == deepQueueID {
-		t.sources[from].path.noteQueue(b)
-		return
-	}
 	a := t.answered(from, b)
 	if a == nil {
 		s.at.event(pbft.Event{Kind: pbft.EventIgnored, Reason: message.ReasonUnwanted, Peer: from, Of: message.KindStateBlob})

@@ -21,9 +21,8 @@ const (
 	recEnd
 )
 
-// recDivergence is the verdict that states differ, until a recStable covers its slot. Releases up to v0.5 must
-// pass over it, so that a node can go back to them. It therefore has the complement of its epoch, which
-// their replicas take for another epoch, and a kind that their recovery takes for one of the host's.
+// recDivergence is the verdict that states differ, until a recStable covers its slot. Stored logs give it the
+// complement of its epoch, and a kind in the range of the host's.
 const recDivergence uint8 = 0xf0
 
 // record begins one; room is about how many bytes follow.

@@ -11,7 +11,7 @@ import "github.com/tagma-db/tagma/internal/pbft/message"
 //     request takes the held ones along.
 //  3. A hold ends after holdTicks, at most a quarter of the view timeout. It also ends before anything falls
 //     due in the state machine, so that no lease expires while its renewal is held.
-//  4. A backup does not count that time against the primary. One of an earlier release does, and hands the
+//  4. A backup does not count that time against the primary. One that times them all the same hands the
 //     requests over before it suspects the primary, which ends their hold (see entry.handedOver) [I9].
 //
 // For example, 1,000 hosts renew every 5 s. While nothing ends the holds early, they take a slot every 120 ms

@@ -25,7 +25,7 @@ const (
 	reservedLinks    = 32
 )
 
-// A dialer makes an admission.Claim with one of these ALPN names. They are never negotiated, so an older server ignores them.
+// A dialer makes an admission.Claim with one of these ALPN names. They are never negotiated.
 const (
 	protectedClaim = "tagma/1+protected"
 	returningClaim = "tagma/1+returning"

@@ -13,8 +13,7 @@ import (
 )
 
 // A bulk frame travels in pieces, between which other frames pass. A piece has the header
-// of a frame, with flags in the two highest bits. Only ends that have agreed on
-// piecesVersion send pieces.
+// of a frame, with flags in the two highest bits.
 const (
 	pieceFlag  = 1 << 31
 	lastFlag   = 1 << 30
@@ -57,8 +56,8 @@ func (q *queue) offer(frame []byte) bool {
 	return true
 }
 
-// takePiece returns up to limit bytes of the oldest bulk frame, or nil.
-func (q *queue) takePiece(limit int) (piece []byte, last bool) {
+// takePiece returns up to pieceBytes of the oldest bulk frame, or nil.
+func (q *queue) takePiece() (piece []byte, last bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	b := &q.bulk
@@ -66,7 +65,7 @@ func (q *queue) takePiece(limit int) (piece []byte, last bool) {
 		return nil, false
 	}
 	frame := b.frames[0]
-	piece = frame[b.taken:min(b.taken+limit, len(frame))]
+	piece = frame[b.taken:min(b.taken+pieceBytes, len(frame))]
 	if b.taken += len(piece); b.taken < len(frame) {
 		return piece, false
 	}
@@ -76,16 +75,9 @@ func (q *queue) takePiece(limit int) (piece []byte, last bool) {
 	return piece, true
 }
 
-// writeBulk writes one piece or, to an end that knows no pieces, one whole bulk frame.
+// writeBulk writes one piece.
 func (c *conn) writeBulk() (wrote bool, err error) {
-	if !c.pieces {
-		frame, _ := c.queue.takePiece(MaxFrame)
-		if frame == nil {
-			return false, nil
-		}
-		return true, c.encode([][]byte{frame})
-	}
-	piece, last := c.queue.takePiece(pieceBytes)
+	piece, last := c.queue.takePiece()
 	if piece == nil {
 		return false, nil
 	}

@@ -3,7 +3,6 @@ package transport
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -45,12 +44,9 @@ func offer(l *Link, frames ...[]byte) {
 	b.Flush()
 }
 
-// slowLink connects a to b. With old, b knows only the first version of the framing.
-func slowLink(t *testing.T, a, b *party, network *pipes, old bool) (*Link, func()) {
+// slowLink connects a to b.
+func slowLink(t *testing.T, a, b *party, network *pipes) (*Link, func()) {
 	s := serve(b.serverOptions(a), network)
-	if old {
-		s.tls.NextProtos = []string{wireVersion}
-	}
 	link := dial(a.dialOptions("", b.id.Key()), func(ctx context.Context, address string) (net.Conn, error) {
 		c, err := network.dial(ctx, address)
 		return slowConn{c}, err
@@ -60,44 +56,39 @@ func slowLink(t *testing.T, a, b *party, network *pipes, old bool) (*Link, func(
 }
 
 func TestShortFramesOvertakeBulk(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		bubble(t, func(t *testing.T, a, b *party, network *pipes) {
-			link, stop := slowLink(t, a, b, network, old)
-			defer stop()
-			first, second, short := randomFrame(1<<20), randomFrame(3*pieceBytes), []byte("vote")
-			offer(link, first, second)
-			<-time.After(100 * time.Millisecond)
-			offer(link, first, second, short) // the first is being written, and the second waits
-			began, want := time.Now(), [][]byte{short, first, second}
-			if old {
-				want = [][]byte{first, short, second} // it overtakes only what has not begun
+	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
+		link, stop := slowLink(t, a, b, network)
+		defer stop()
+		first, second, short := randomFrame(1<<20), randomFrame(3*pieceBytes), []byte("vote")
+		offer(link, first, second)
+		<-time.After(100 * time.Millisecond)
+		offer(link, first, second, short) // the first is being written, and the second waits
+		began, want := time.Now(), [][]byte{short, first, second}
+		for i, frame := range want {
+			if got := b.receive(1)[0].Frame; !bytes.Equal(got, frame) {
+				t.Fatalf("frame %d has %d bytes, want %d", i, len(got), len(frame))
 			}
-			for i, frame := range want {
-				if got := b.receive(1)[0].Frame; !bytes.Equal(got, frame) {
-					t.Fatalf("old %t: frame %d has %d bytes, want %d", old, i, len(got), len(frame))
-				}
-				if waited := time.Since(began); i == 0 && !old && waited > 20*time.Millisecond {
-					t.Errorf("the short frame took %v", waited)
-				}
+			if waited := time.Since(began); i == 0 && waited > 20*time.Millisecond {
+				t.Errorf("the short frame took %v", waited)
 			}
-			<-time.After(time.Minute)
-			if extra := b.inbox.Drain(nil, 10); !old && len(extra) > 0 {
-				t.Errorf("%d frames were sent again although they were still queued", len(extra))
-			}
-			c := link.conn.Load()
-			c.queue.mu.Lock()
-			cost := c.queue.cost
-			c.queue.mu.Unlock()
-			if cost != 0 {
-				t.Errorf("the empty queue is charged %d bytes", cost)
-			}
-		})
-	}
+		}
+		<-time.After(time.Minute)
+		if extra := b.inbox.Drain(nil, 10); len(extra) > 0 {
+			t.Errorf("%d frames were sent again although they were still queued", len(extra))
+		}
+		c := link.conn.Load()
+		c.queue.mu.Lock()
+		cost := c.queue.cost
+		c.queue.mu.Unlock()
+		if cost != 0 {
+			t.Errorf("the empty queue is charged %d bytes", cost)
+		}
+	})
 }
 
 func TestBulkIsNotStarved(t *testing.T) {
 	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
-		link, stop := slowLink(t, a, b, network, false)
+		link, stop := slowLink(t, a, b, network)
 		defer stop()
 		frames := [][]byte{randomFrame(10 * pieceBytes)}
 		for range 2000 {
@@ -112,7 +103,7 @@ func TestBulkIsNotStarved(t *testing.T) {
 
 func TestArrivingTellsOfSlowFramesOnly(t *testing.T) {
 	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
-		link, stop := slowLink(t, a, b, network, false)
+		link, stop := slowLink(t, a, b, network)
 		defer stop()
 		arriving := func() (longest time.Duration) {
 			synctest.Wait()
@@ -144,26 +135,22 @@ func piece(flags uint32, length int) []byte {
 }
 
 func TestBadPiecesCloseTheConnection(t *testing.T) {
-	for name, c := range map[string]struct {
-		version string
-		bytes   []byte
-	}{
-		"empty":        {piecesVersion, piece(pieceFlag|lastFlag, 0)},
-		"too long":     {piecesVersion, piece(pieceFlag|lastFlag, pieceBytes+1)},
-		"not full":     {piecesVersion, piece(pieceFlag, 1)},
-		"too many":     {piecesVersion, bytes.Repeat(piece(pieceFlag, pieceBytes), MaxFrame/pieceBytes+1)},
-		"not agreed":   {wireVersion, piece(pieceFlag|lastFlag, 1)},
-		"only the end": {piecesVersion, piece(lastFlag, 1)},
+	for name, sent := range map[string][]byte{
+		"empty":        piece(pieceFlag|lastFlag, 0),
+		"too long":     piece(pieceFlag|lastFlag, pieceBytes+1),
+		"not full":     piece(pieceFlag, 1),
+		"too many":     bytes.Repeat(piece(pieceFlag, pieceBytes), MaxFrame/pieceBytes+1),
+		"only the end": piece(lastFlag, 1),
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, a, b *party, network *pipes) {
 				s := serve(b.serverOptions(a), network)
 				defer func() { _ = s.Close() }()
-				conn, err := a.foreignClient(mustDial(t, network), b.id.Key(), func(x *tls.Config) { x.NextProtos = []string{c.version} })
+				conn, err := a.foreignClient(mustDial(t, network), b.id.Key(), nil)
 				if err != nil {
 					t.Fatal(err)
 				}
-				_, _ = conn.Write(c.bytes) // fails once the server has closed
+				_, _ = conn.Write(sent) // fails once the server has closed
 				b.expectEvent(BadFrame)
 				next(t, b.down)
 			})

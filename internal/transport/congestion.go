@@ -82,7 +82,7 @@ func (c *conn) advanceBulk() (waiting bool, err error) {
 	if !c.queue.hasBulk() {
 		return false, nil
 	}
-	if !c.pieces || c.flight.admits(c.wire.path(), time.Now()) {
+	if c.flight.admits(c.wire.path(), time.Now()) {
 		return c.writeBulk()
 	}
 	if err := c.out.Flush(); err != nil {

@@ -22,7 +22,7 @@ const (
 
 	// greeting is the byte by which a server says that it allows the key.
 	greeting = 1
-	// refusal takes its place if the server is at capacity. A released dialer takes that for a
+	// refusal takes its place if the server is at capacity. A dialer takes that for a
 	// failed handshake and tries again, whereas no byte at all would mean a revoked key.
 	refusal = 0xff
 	// overloadRefusal does so if the server lacks CPU time.
@@ -31,11 +31,10 @@ const (
 
 // conn is one connection, from TCP to its end. A link has one at a time.
 type conn struct {
-	wire   *socket
-	tls    *tls.Conn
-	feed   feed
-	queue  queue
-	pieces bool // both ends know piecesVersion
+	wire  *socket
+	tls   *tls.Conn
+	feed  feed
+	queue queue
 
 	expires time.Time // of the delegation with which a server has accepted it; zero without one
 
@@ -59,7 +58,6 @@ func newConn(tcp net.Conn, protect func(net.Conn, *tls.Config) *tls.Conn, config
 // begin gets what only a connection needs whose other end is known.
 func (c *conn) begin() {
 	c.out.to = c.tls
-	c.pieces = c.tls.ConnectionState().NegotiatedProtocol == piecesVersion
 	c.wire.begin()
 }
 

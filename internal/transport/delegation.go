@@ -19,10 +19,10 @@ import (
 
 // A key that needs a person's confirmation for each signature connects through a temporary key:
 //
-//  1. The dialer adds delegationOffer to its ALPN names. An older server ignores that name.
+//  1. The dialer adds delegationOffer to its ALPN names.
 //  2. A server that accepts delegations names its cluster as the only certificate authority.
 //  3. The dialer presents a certificate of the temporary key, which carries the delegation for that cluster.
-//     If the server has named no cluster, the key itself signs the handshake.
+//     If the server has named no cluster, the handshake fails, so that no server can cause prompts.
 //  4. The server verifies the delegation, and the link belongs to the key that signed it until it expires.
 const (
 	delegationOffer  = "tagma/1+delegation" // never the negotiated protocol
@@ -32,43 +32,31 @@ const (
 var (
 	errDelegation        = errors.New("the delegation is not signed by an operator for this cluster")
 	errDelegationExpired = errors.New("the delegation is not in force; check the clocks of both hosts")
-	errNoDelegations     = errors.New("the server accepts no temporary key, so it runs an earlier release")
+	errNoDelegations     = errors.New("the server accepts no temporary key")
 )
 
-// Delegations gives an Identity its temporary keys.
-type Delegations struct {
-	// For returns the temporary key for the cluster that a server has named. known says that the
-	// server has proven the key that the link wants; any other server may be lying.
-	For func(cluster wire.Digest, known bool) (ed25519.PrivateKey, *auth.Delegation, error)
-	// Expected says that all servers should accept delegations. The identity's own key then signs at
-	// most one handshake of each link, so that a faulty server cannot cause prompts without end.
-	Expected bool
-}
+// Delegations returns the temporary key for the cluster that a server has named. known says that the
+// server has proven the key that the link wants; any other server may be lying.
+type Delegations func(cluster wire.Digest, known bool) (ed25519.PrivateKey, *auth.Delegation, error)
 
-// NewDelegatingIdentity is NewSignerIdentity for a key that signs only the handshakes with servers
-// that accept no delegation. It can dial, but not serve.
+// NewDelegatingIdentity returns the identity of a key that signs no handshake itself. It can dial, but not serve.
 func NewDelegatingIdentity(key crypto.Signer, d Delegations) (*Identity, error) {
 	id, err := NewSignerIdentity(key)
 	if err == nil {
-		id.delegations = &d
+		id.delegations = d
 	}
 	return id, err
 }
 
-// offerDelegation prepares the configuration of one link, whose handshakes follow each other.
+// offerDelegation prepares the configuration of one link.
 func (id *Identity) offerDelegation(config *tls.Config, known bool) {
 	config.NextProtos = append(config.NextProtos, delegationOffer)
-	signedBefore := false
 	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		cluster, named := namedCluster(request.AcceptableCAs)
 		if !named {
-			if signedBefore && id.delegations.Expected {
-				return nil, errNoDelegations
-			}
-			signedBefore = true
-			return &id.certificate, nil
+			return nil, errNoDelegations
 		}
-		temporary, d, err := id.delegations.For(cluster, known)
+		temporary, d, err := id.delegations(cluster, known)
 		if err != nil {
 			return nil, err
 		}

@@ -51,7 +51,7 @@ func (c delegationCase) connect(t *testing.T) (dialer, server *party, key *count
 		return privateKey(3), d, nil
 	}
 	var err error
-	if dialer.id, err = NewDelegatingIdentity(key, Delegations{For: temporary, Expected: true}); err != nil {
+	if dialer.id, err = NewDelegatingIdentity(key, temporary); err != nil {
 		t.Fatal(err)
 	}
 	network, options := newPipes(), server.serverOptions(dialer)
@@ -99,16 +99,13 @@ func TestInvalidDelegationsAreRefused(t *testing.T) {
 	}
 }
 
-// A server of an earlier release gets a handshake that the operator's key has signed. Where the
-// cluster should have no such server, it cannot ask for another by closing the connection.
-func TestServerWithoutDelegationsGetsOneSignature(t *testing.T) {
+// Otherwise a faulty server could cause a prompt at each attempt.
+func TestServerWithoutDelegationsGetsNoSignature(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := validDelegation()
 		c.mayDelegate = nil
-		dialer, server, key := c.connect(t)
-		next(t, dialer.up)
-		next(t, server.up).Close()
-		if e := dialer.expectEvent(BadHandshake); !strings.Contains(e.Reason, "earlier release") || key.signed.Load() != 1 {
+		dialer, _, key := c.connect(t)
+		if e := dialer.expectEvent(BadHandshake); !strings.Contains(e.Reason, "no temporary key") || key.signed.Load() != 0 {
 			t.Errorf("after %d signatures, the dialer reports %q", key.signed.Load(), e.Reason)
 		}
 	})
@@ -131,10 +128,10 @@ func TestUnpinnedServerIsNotKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialer, server, network, asked := newParty(t, 1), newParty(t, 2), newPipes(), make(chan bool, 1)
 		var err error
-		dialer.id, err = NewDelegatingIdentity(privateKey(1), Delegations{For: func(cluster wire.Digest, known bool) (ed25519.PrivateKey, *auth.Delegation, error) {
+		dialer.id, err = NewDelegatingIdentity(privateKey(1), func(cluster wire.Digest, known bool) (ed25519.PrivateKey, *auth.Delegation, error) {
 			asked <- known
 			return privateKey(3), auth.Delegate(auth.NewSigner(privateKey(1)), cluster, auth.NewSigner(privateKey(3)).Public(), time.Now().Add(time.Hour).UnixMilli()), nil
-		}})
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

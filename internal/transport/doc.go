@@ -1,7 +1,7 @@
 // Package transport carries opaque frames between processes that know each
 // other's Ed25519 keys. A frame is a []byte of 1 to MaxFrame bytes; on the
-// connection it is a 4-byte big-endian length and its bytes, inside TLS 1.3. If
-// both ends support it, an offered frame above 16 KiB travels in pieces instead.
+// connection it is a 4-byte big-endian length and its bytes, inside TLS 1.3. An
+// offered frame above 16 KiB travels in pieces instead.
 //
 // It is not a protocol: it never looks into a frame, resends nothing,
 // acknowledges nothing and sends nothing of its own after the greeting. A link
@@ -54,8 +54,8 @@
 // memory, so a key can have only 8 frames above 64 KiB, and 64 above 4 KiB, that are being read. A peer that reads
 // nothing for 10 s is disconnected.
 //
-// A long frame travels in pieces so that short ones can pass between them, and a vote never waits for a body. Both ends
-// agree on that in the TLS handshake. congestion.go limits the pieces in flight. Package admission decides which
+// A long frame travels in pieces so that short ones can pass between them, and a vote never waits for a body.
+// congestion.go limits the pieces in flight. Package admission decides which
 // connections get a handshake, and which stay.
 //
 // # Cost of a connection

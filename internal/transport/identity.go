@@ -18,11 +18,8 @@ import (
 // Key is an Ed25519 public key, the only name a process has in this package.
 type Key = [ed25519.PublicKeySize]byte
 
-// The ALPN names. A process refuses every other one.
-const (
-	wireVersion   = "tagma/1"
-	piecesVersion = "tagma/1+pieces" // also carries bulk frames in pieces
-)
+// wireVersion is the ALPN name of a link. A process refuses every other one but tunnelVersion.
+const wireVersion = "tagma/1+pieces"
 
 var (
 	errKeyType = errors.New("the certificate's key is not of type Ed25519")
@@ -35,10 +32,10 @@ var (
 type Identity struct {
 	key         Key
 	certificate tls.Certificate
-	delegations *Delegations // usually nil
-	jumps       []string     // see Through
-	protected   bool         // see Protected
-	beat        time.Time    // see untilBeat
+	delegations Delegations // usually nil
+	jumps       []string    // see Through
+	protected   bool        // see Protected
+	beat        time.Time   // see untilBeat
 }
 
 // NewIdentity makes a self-signed certificate for key, in memory. The
@@ -128,7 +125,7 @@ func (id *Identity) config() *tls.Config {
 		Certificates: []tls.Certificate{id.certificate},
 		MinVersion:   tls.VersionTLS13,
 		MaxVersion:   tls.VersionTLS13,
-		NextProtos:   []string{piecesVersion, wireVersion},
+		NextProtos:   []string{wireVersion},
 		// A resumed session would skip the proof of possession.
 		SessionTicketsDisabled: true,
 		// Small first records help whoever uses a page before it is whole; a
@@ -146,7 +143,7 @@ var errCertificate = errors.New("the peer must send one certificate of at most 2
 // provenKey returns the key of the other end. It also insists on the protocol,
 // because crypto/tls lets a peer pass that offers none.
 func provenKey(state tls.ConnectionState) (Key, error) {
-	if name := state.NegotiatedProtocol; name != wireVersion && name != piecesVersion && name != tunnelVersion {
+	if name := state.NegotiatedProtocol; name != wireVersion && name != tunnelVersion {
 		return Key{}, errALPN
 	}
 	if len(state.PeerCertificates) == 0 {

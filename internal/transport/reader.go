@@ -47,7 +47,7 @@ func (r *reader) next(gather func(length int) bool) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !r.conn.pieces || uint32(first)<<24&pieceFlag == 0 {
+		if uint32(first)<<24&pieceFlag == 0 {
 			return readFrame(&r.in, r.header[:], gather)
 		}
 		if frame, err := r.bulk.read(&r.in, r.header[:], gather); frame != nil || err != nil {

@@ -10,42 +10,40 @@ func between(d, least, most time.Duration) bool { return d >= least && d <= most
 
 // The link passes a MiB a second, in the bubble's exact time.
 func TestTrafficShowsASaturatedLink(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		bubble(t, func(t *testing.T, a, b *party, network *pipes) {
-			link, stop := slowLink(t, a, b, network, old)
-			accepted := next(t, b.up)
-			offer(link, randomFrame(1<<20), randomFrame(1<<20+1))
-			<-time.After(500 * time.Millisecond)
-			if got := link.Traffic(); got.Queued < 2<<20 || got.Out.Wait != 500*time.Millisecond || got.Out.Busy != 500*time.Millisecond || got.Out.Bytes > 600<<10 {
-				t.Errorf("while frames wait: %+v", got)
+	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
+		link, stop := slowLink(t, a, b, network)
+		accepted := next(t, b.up)
+		offer(link, randomFrame(1<<20), randomFrame(1<<20+1))
+		<-time.After(500 * time.Millisecond)
+		if got := link.Traffic(); got.Queued < 2<<20 || got.Out.Wait != 500*time.Millisecond || got.Out.Busy != 500*time.Millisecond || got.Out.Bytes > 600<<10 {
+			t.Errorf("while frames wait: %+v", got)
+		}
+		b.receive(2)
+		<-time.After(time.Second)
+		out, in := link.Traffic(), accepted.Traffic()
+		if out.Queued != 0 || out.Out.Bytes < 2<<20 || out.Out.Bytes != in.In.Bytes || out.In.Busy != 0 || in.Out.Busy > time.Millisecond {
+			t.Errorf("the sender has %+v, and the receiver %+v", out, in)
+		}
+		for name, d := range map[string]time.Duration{"sender's wait": out.Out.Wait, "sender's busy time": out.Out.Busy,
+			"receiver's busy time": in.In.Busy, "receiver's wait, twice": 2 * in.In.Wait} {
+			if !between(d, 2*time.Second, 2300*time.Millisecond) {
+				t.Errorf("the %s is %v", name, d)
 			}
-			b.receive(2)
-			<-time.After(time.Second)
-			out, in := link.Traffic(), accepted.Traffic()
-			if out.Queued != 0 || out.Out.Bytes < 2<<20 || out.Out.Bytes != in.In.Bytes || out.In.Busy != 0 || in.Out.Busy > time.Millisecond {
-				t.Errorf("the sender has %+v, and the receiver %+v", out, in)
-			}
-			for name, d := range map[string]time.Duration{"sender's wait": out.Out.Wait, "sender's busy time": out.Out.Busy,
-				"receiver's busy time": in.In.Busy, "receiver's wait, twice": 2 * in.In.Wait} {
-				if !between(d, 2*time.Second, 2300*time.Millisecond) {
-					t.Errorf("old %t: the %s is %v", old, name, d)
-				}
-			}
-			<-time.After(2 * peakPeriod)
-			out.Out.Wait, in.In.Wait = 0, 0
-			if link.Traffic() != out || accepted.Traffic() != in {
-				t.Errorf("an idle link has %+v and %+v", link.Traffic(), accepted.Traffic())
-			}
-			if stop(); link.Traffic() != out {
-				t.Errorf("a closed link has %+v, want %+v", link.Traffic(), out)
-			}
-		})
-	}
+		}
+		<-time.After(2 * peakPeriod)
+		out.Out.Wait, in.In.Wait = 0, 0
+		if link.Traffic() != out || accepted.Traffic() != in {
+			t.Errorf("an idle link has %+v and %+v", link.Traffic(), accepted.Traffic())
+		}
+		if stop(); link.Traffic() != out {
+			t.Errorf("a closed link has %+v, want %+v", link.Traffic(), out)
+		}
+	})
 }
 
 func TestTrafficCountsDropsAndOutlastsConnections(t *testing.T) {
 	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
-		link, stop := slowLink(t, a, b, network, false)
+		link, stop := slowLink(t, a, b, network)
 		defer stop()
 		frame := make([]byte, 3<<20)
 		for range maxQueue/len(frame) + 3 {
@@ -66,7 +64,7 @@ func TestTrafficCountsDropsAndOutlastsConnections(t *testing.T) {
 // Connections that share a saturated link take turns, so each one's bytes come in bursts.
 func TestPausesCountAsFarAsThePathsDelayExplainsThem(t *testing.T) {
 	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
-		link, stop := slowLink(t, a, b, network, false)
+		link, stop := slowLink(t, a, b, network)
 		defer stop()
 		accepted := next(t, b.up)
 		for _, delay := range []time.Duration{0, time.Second} {

@@ -138,7 +138,7 @@ func (id *Identity) openTunnel(ctx context.Context, jump, target string) (net.Co
 	config := id.config()
 	config.NextProtos, config.InsecureSkipVerify, config.VerifyConnection = []string{tunnelVersion}, true, verifyAnyKey
 	if id.delegations != nil {
-		id.requireDelegation(config)
+		id.offerDelegation(config, true) // no search: only the temporary key of a cluster in use is offered
 	}
 	conn := tunnelConn{tls.Client(tcp, config)}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // ends requestTunnel, whose error is then replaced
@@ -151,19 +151,6 @@ func (id *Identity) openTunnel(ctx context.Context, jump, target string) (net.Co
 	return conn, nil
 }
 
-// requireDelegation never lets the identity's own key sign for a tunnel. Every server that has
-// tunnels accepts delegations, and a faulty one could otherwise cause a prompt at each attempt.
-func (id *Identity) requireDelegation(config *tls.Config) {
-	id.offerDelegation(config, true) // no search: only the temporary key of a cluster in use is offered
-	delegate := config.GetClientCertificate
-	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		if _, named := namedCluster(request.AcceptableCAs); !named {
-			return nil, errNoDelegations
-		}
-		return delegate(request)
-	}
-}
-
 func requestTunnel(conn io.ReadWriter, target string) error {
 	var status [1]byte
 	_, err := conn.Write(append([]byte{byte(len(target))}, target...))
@@ -172,7 +159,7 @@ func requestTunnel(conn io.ReadWriter, target string) error {
 	}
 	switch {
 	case err != nil && handshakeKind(err) == BadALPN:
-		return errors.New("that node's build has no tunnels; upgrade it")
+		return errors.New("that server has no tunnels")
 	case err != nil:
 		return err
 	case tunnelStatus(status[0]) != tunnelOpen:

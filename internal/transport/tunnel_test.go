@@ -106,9 +106,9 @@ func TestTunnelNeedsNoSignatureOfADelegatingKey(t *testing.T) {
 	address, options := serve(target.serverOptions(operator)), jump.serverOptions(operator)
 	options.Tunnel = func(string) (string, bool) { return address, true }
 	d := auth.Delegate(auth.NewSigner(privateKey(1)), wire.Digest{}, auth.NewSigner(privateKey(9)).Public(), time.Now().Add(time.Hour).UnixMilli())
-	id, err := NewDelegatingIdentity(privateKey(1), Delegations{For: func(wire.Digest, bool) (ed25519.PrivateKey, *auth.Delegation, error) {
+	id, err := NewDelegatingIdentity(privateKey(1), func(wire.Digest, bool) (ed25519.PrivateKey, *auth.Delegation, error) {
 		return privateKey(9), d, nil
-	}})
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

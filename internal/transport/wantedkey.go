@@ -12,7 +12,7 @@ import (
 // has paid for the handshake, so a thousand clients behind one address would put that address into debt for minutes,
 // and keep out those of them that know the new key. A client therefore names the key that it wants in its hello:
 //
-//  1. It offers an ALPN name that is never negotiated, with the first bytes of the key. An older server ignores it.
+//  1. It offers an ALPN name that is never negotiated, with the first bytes of the key.
 //  2. A server that has another key answers with an alert, before the connection gets a turn or costs a signature.
 //
 // The name authenticates nothing: the client still checks the key that the server proves.

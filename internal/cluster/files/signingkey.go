@@ -142,7 +142,7 @@ func (k agentKey) Identity(cluster wire.Digest) (*transport.Identity, error) {
 		}
 		return t.Private, t.Delegation, nil
 	}
-	return transport.NewDelegatingIdentity(k.agent, transport.Delegations{For: temporary, Expected: true})
+	return transport.NewDelegatingIdentity(k.agent, temporary)
 }
 
 func (k agentKey) ForRequests() auth.Signer { return delegatingKey{k} }

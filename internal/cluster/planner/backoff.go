@@ -14,7 +14,7 @@ const (
 )
 
 // backOff marks the groups and nodes whose last change has failed, and reports the
-// learners that are overdue. Protocol 2 records no failures, so its plans are unaffected.
+// learners that are overdue.
 func (c *cluster) backOff(s *directory.Snapshot, now int64) {
 	for _, n := range c.nodes {
 		switch r := s.Retry(directory.NodeLearns, uint64(n.ID)); {

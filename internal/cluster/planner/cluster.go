@@ -139,9 +139,7 @@ func project(s *directory.Snapshot, rebalance bool) *cluster {
 		c.groups[i] = &groups[i]
 	}
 	c.markConvicted(s)
-	if protocol.Has(s.Protocol(), protocol.HostDomains) { // until then, members of earlier builds must get the same plans
-		c.labelHosts()
-	}
+	c.labelHosts()
 	return c
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
 )
 
@@ -80,21 +79,19 @@ func TestHostGetsFMembers(t *testing.T) {
 	}
 }
 
-// Before protocol 8, members of earlier builds must compute the same plans.
 func TestHostsChangeNoPlanWhileTheRuleIsOff(t *testing.T) {
 	for name, x := range map[string]struct {
-		version, size int
-		hosts         []int
-		same          bool
+		size  int
+		hosts []int
+		same  bool
 	}{
-		"protocol 7":      {protocol.V7, 4, []int{3, 3, 3, 3}, true},
-		"one host":        {protocol.V8, 4, []int{12}, true},
-		"three hosts":     {protocol.V8, 4, []int{4, 4, 4}, true},
-		"five for six":    {protocol.V8, 6, []int{3, 3, 2, 2, 2}, true},
-		"groups of three": {protocol.V8, 3, []int{3, 3, 3, 3}, true},
-		"four hosts":      {protocol.V8, 4, []int{3, 3, 3, 3}, false},
+		"one host":        {4, []int{12}, true},
+		"three hosts":     {4, []int{4, 4, 4}, true},
+		"five for six":    {6, []int{3, 3, 2, 2, 2}, true},
+		"groups of three": {3, []int{3, 3, 3, 3}, true},
+		"four hosts":      {4, []int{3, 3, 3, 3}, false},
 	} {
-		c := start(t, scalesim.Options{Nodes: 12, GroupSize: x.size, Protocol: x.version})
+		c := start(t, scalesim.Options{Nodes: 12, GroupSize: x.size})
 		c.must(c.Drain(0))
 		want := planner.Next(c.Snapshot, c.Now)
 		var moves directory.SetAddresses

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // inStepOrder returns a group's planned members, with the newcomers in an order that keeps the
@@ -30,10 +29,7 @@ func (c *cluster) inStepOrder(g *group) []*node {
 
 // reorderSeats names the present members of each group whose consecutive primaries share a zone.
 // The directory then reorders them, as it does after every change of members.
-func (c *cluster) reorderSeats(s *directory.Snapshot) {
-	if !protocol.Has(s.Protocol(), protocol.ZoneOutages) {
-		return
-	}
+func (c *cluster) reorderSeats() {
 	for _, g := range c.groups {
 		if g.row != nil && g.flexible && !g.edited && (g.counted || g.first) && g.row.Seats.NeedReordering() && c.mayStart(1) {
 			c.setMembers(g, g.members)

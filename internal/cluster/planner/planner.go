@@ -38,7 +38,7 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 		c.spreadGroups()
 		c.balanceSeats()
 		c.startMoves()
-		c.reorderSeats(s)
+		c.reorderSeats()
 	}
 	c.recordShortages(s, obsolete)
 	if s.Loads != nil {

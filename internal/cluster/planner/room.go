@@ -4,10 +4,9 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
-// This file keeps copies from filling disks, from protocol 8 on.
+// This file keeps copies from filling disks.
 //
 // The rest of the planner looks at the cluster as it will be. A disk, however, must also hold what is on its
 // way out: a replica stays until its successor is ready, and a keyspace until its move has ended. So each node
@@ -46,7 +45,7 @@ type volume struct {
 
 // openAccounts follows readReports.
 func (c *cluster) openAccounts(s *directory.Snapshot) {
-	if c.sized = s.Loads != nil && protocol.Has(s.Protocol(), protocol.SizedCopies); !c.sized {
+	if c.sized = s.Loads != nil; !c.sized {
 		return
 	}
 	for _, g := range c.groups {

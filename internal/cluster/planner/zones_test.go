@@ -7,7 +7,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
 )
 
@@ -136,28 +135,27 @@ func TestEveryStepKeepsTheSpread(t *testing.T) {
 	c.expectSpread(2)
 }
 
-func TestSeatsAreReorderedFromProtocolSix(t *testing.T) {
-	for version, want := range map[int]string{protocol.V5: "[a a b b c c]", protocol.V6: "[a c b a b c]"} {
-		o := scalesim.Options{Nodes: 6, GroupSize: 6, ZoneOf: []string{"a", "a", "b", "b", "c", "c"}, Protocol: version}
-		named := start(t, o) // the directory's own rule, which is a replicated result
-		named.Edit(func(d *directory.Directory) {
-			named.must(d.Apply(directory.Plan{&directory.SetMembers{Nodes: named.Groups[0].Seats.Nodes}}))
-		})
-		if named.Answer(named.Groups...); fmt.Sprint(named.zonesOf(named.Groups[0])) != want {
-			t.Errorf("protocol %d: naming the members puts the seats in %v", version, named.zonesOf(named.Groups[0]))
-		}
-		c := start(t, o)
-		c.run(&directory.Configure{Name: "rebalance", Value: "off"})
-		if c.settle(); c.Head.Plans != 0 {
-			t.Error("the planner acted with rebalancing off")
-		}
-		c.run(&directory.Configure{Name: "rebalance", Value: "on"})
-		if c.plan(); version == protocol.V6 && planner.WhyMembers(c.Snapshot, c.Groups[0]) != "consecutive primaries share a zone" {
-			t.Errorf("the reason is %q", planner.WhyMembers(c.Snapshot, c.Groups[0]))
-		}
-		if c.settle(); fmt.Sprint(c.zonesOf(c.Groups[0])) != want || c.Copied != 0 {
-			t.Errorf("protocol %d: the seats are in %v, after %d positions were copied", version, c.zonesOf(c.Groups[0]), c.Copied)
-		}
+func TestSeatsAreReordered(t *testing.T) {
+	const want = "[a c b a b c]"
+	o := scalesim.Options{Nodes: 6, GroupSize: 6, ZoneOf: []string{"a", "a", "b", "b", "c", "c"}}
+	named := start(t, o) // the directory's own rule, which is a replicated result
+	named.Edit(func(d *directory.Directory) {
+		named.must(d.Apply(directory.Plan{&directory.SetMembers{Nodes: named.Groups[0].Seats.Nodes}}))
+	})
+	if named.Answer(named.Groups...); fmt.Sprint(named.zonesOf(named.Groups[0])) != want {
+		t.Errorf("naming the members puts the seats in %v", named.zonesOf(named.Groups[0]))
+	}
+	c := start(t, o)
+	c.run(&directory.Configure{Name: "rebalance", Value: "off"})
+	if c.settle(); c.Head.Plans != 0 {
+		t.Error("the planner acted with rebalancing off")
+	}
+	c.run(&directory.Configure{Name: "rebalance", Value: "on"})
+	if c.plan(); planner.WhyMembers(c.Snapshot, c.Groups[0]) != "consecutive primaries share a zone" {
+		t.Errorf("the reason is %q", planner.WhyMembers(c.Snapshot, c.Groups[0]))
+	}
+	if c.settle(); fmt.Sprint(c.zonesOf(c.Groups[0])) != want || c.Copied != 0 {
+		t.Errorf("the seats are in %v, after %d positions were copied", c.zonesOf(c.Groups[0]), c.Copied)
 	}
 }
 
@@ -228,16 +226,15 @@ func TestNewNodesInALostZoneRestoreTheSpread(t *testing.T) {
 
 func TestOnlyOneZoneIsExemptFromTheLimitOnEvictions(t *testing.T) {
 	for name, x := range map[string]struct {
-		version, size int
-		others        bool // a member of the node's groups in another zone is down too
-		want          directory.NodeState
+		size   int
+		others bool // a member of the node's groups in another zone is down too
+		want   directory.NodeState
 	}{
-		"five of thirteen":       {protocol.V6, 6, false, directory.Evicted},
-		"before protocol 6":      {protocol.V5, 6, false, directory.Active},
-		"and one elsewhere":      {protocol.V6, 6, true, directory.Active},
-		"groups without quorums": {protocol.V6, 4, false, directory.Active},
+		"five of thirteen":       {6, false, directory.Evicted},
+		"and one elsewhere":      {6, true, directory.Active},
+		"groups without quorums": {4, false, directory.Active},
 	} {
-		c := start(t, scalesim.Options{Nodes: 13, GroupSize: x.size, Zones: 3, Protocol: x.version})
+		c := start(t, scalesim.Options{Nodes: 13, GroupSize: x.size, Zones: 3})
 		down := c.inZone("zone-0")
 		if x.others {
 			down = slices.Replace(down, 1, 2, 1) // group 0 keeps its quorum, with nodes 0 and 1 down

@@ -16,7 +16,7 @@ const (
 	// FullFromAll in Read.Full asks every replica for the results.
 	FullFromAll = 1<<16 - 1
 	// BriefFrom plus a replica's number, in Read.Full, asks that replica for the results of
-	// up to BriefResult bytes. Earlier releases take it for the number of another replica.
+	// up to BriefResult bytes.
 	BriefFrom   = 1 << 15
 	BriefResult = 4 << 10
 	// MaxReads bounds the operations of one Read.

@@ -18,6 +18,9 @@ import (
 // Of returns this build's fingerprint at a version that it supports.
 func Of(version int) wire.Digest { return All()[version-protocol.Oldest] }
 
+// Known reports whether this build has the fingerprint of a version.
+func Known(version int) bool { return protocol.Oldest <= version && version <= protocol.Newest }
+
 // All returns the fingerprint of every supported version, oldest first. The
 // caller must not modify the result.
 var All = sync.OnceValue(func() (all []wire.Digest) {

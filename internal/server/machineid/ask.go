@@ -13,8 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/transport"
 )
 
-// Query is the read of the cluster keyspace that a node answers with its ID. Nodes
-// of the first release refuse it.
+// Query is the read of the cluster keyspace that a node answers with its ID.
 const Query = "machine?"
 
 // Group is a group whose members can be asked for their machine.

@@ -13,7 +13,7 @@ import (
 	"github.com/tagma-db/tagma/machine"
 )
 
-// Question is a read of the cluster keyspace that asks a node about its machine. Nodes before v0.6 refuse it.
+// Question is a read of the cluster keyspace that asks a node about its machine.
 type Question string
 
 // The questions.

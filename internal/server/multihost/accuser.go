@@ -32,7 +32,7 @@ func (a *accusation) send(e *env) {
 }
 
 // accuser passes the signed evidence of a node's replicas to group 0, until the directory shows a conviction
-// or that there can be none. A proof outlasts the replica that found it, and waits for protocol 6.
+// or that there can be none. A proof outlasts the replica that found it.
 type accuser struct {
 	*env
 

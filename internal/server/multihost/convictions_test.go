@@ -116,16 +116,14 @@ func TestExaminerLimitsWhatOthersCostIt(t *testing.T) {
 	holds(maxQueuedProofs, 1, "two proofs against each node")
 }
 
-func TestProofWaitsForAnUpgradeOnlyWhileItsKeyIsCurrent(t *testing.T) {
-	f := rigFounding()
-	f.Policy = directory.FirstPolicy(protocol.V5)
-	r := foundedRig(t, 4, f)
+func TestProofIsKeptOnlyWhileItsKeyIsCurrent(t *testing.T) {
+	r := foundedRig(t, 4, rigFounding())
 	r.restart(r.source.Export())
 	r.settle()
 	r.Replica(1).found = []*message.Evidence{r.equivocationOf(5, 5, 1), r.equivocationOf(5, 5, 2)}
 	r.clock.soon()
 	r.settle()
-	r.expect(len(r.accuser.pending) == 1 && len(sentTo[*control.Accuse](r, 0)) == 0, "%d proofs wait, or one was sent", len(r.accuser.pending))
+	r.expect(len(r.accuser.pending) == 1, "%d proofs are kept", len(r.accuser.pending))
 	r.must(r.edit.Run(&directory.ReplaceNode{ID: 5, With: directory.Identity{Node: placement.Node{Key: keyOf(strangerID)}}}))
 	r.announce()
 	r.settle()

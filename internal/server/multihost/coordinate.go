@@ -7,7 +7,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -101,7 +100,7 @@ func (w *forwarder) within(l *limiter, key auth.PublicKey, f *wire.Frame, limit 
 func (w *forwarder) onForward(from auth.PublicKey, p control.Packet, m *control.Forward) (worth bool) {
 	n := w.node
 	coordinating := from == m.Client && m.Coordinator == n.key
-	if !n.hasDirectory() || !coordinating && (from != m.Coordinator || n.dir.NodeOf(from) == nil) {
+	if !coordinating && (from != m.Coordinator || n.dir.NodeOf(from) == nil) {
 		return false
 	}
 	f := m.Open(n.o.Verifier)
@@ -111,11 +110,7 @@ func (w *forwarder) onForward(from auth.PublicKey, p control.Packet, m *control.
 	if m.Delegation != nil && !n.acceptsDelegation(m, f) {
 		return false
 	}
-	if coordinating && f.SharesSignature() && !protocol.Has(n.dir.Protocol(), protocol.SharedSignatures) {
-		n.follower.noteRequest(f)
-		return false // a member that cannot decode it would slow down this node's link
-	}
-	if kind := message.Kind(f.Kind); kind != message.KindRequest && kind != message.KindWatch && kind != message.KindProbe && !n.asksForClock(f) {
+	if kind := message.Kind(f.Kind); kind != message.KindRequest && kind != message.KindWatch && kind != message.KindProbe && !control.AsksForVitals(f) {
 		return false // a coordinator could repeat an unordered read to see later values
 	}
 	if coordinating {
@@ -126,18 +121,8 @@ func (w *forwarder) onForward(from auth.PublicKey, p control.Packet, m *control.
 	return true
 }
 
-// asksForClock reports whether a forwarded frame is the question of Client.Now. Before protocol 8,
-// the members to which it would be passed may take it for waste, and slow this node's link down.
-func (n *Node) asksForClock(f *wire.Frame) bool {
-	return control.AsksForVitals(f) && protocol.Has(n.dir.Protocol(), protocol.RelayedClocks)
-}
-
-// acceptsDelegation reports whether the temporary key that has signed a Forward may do so now. Before
-// protocol 5, the members to which it would be passed may be unable to decode it.
+// acceptsDelegation reports whether the temporary key that has signed a Forward may do so now.
 func (n *Node) acceptsDelegation(m *control.Forward, f *wire.Frame) bool {
-	if !protocol.Has(n.dir.Protocol(), protocol.DelegatedRequests) {
-		return false
-	}
 	return f.Cluster == n.cluster.Cluster && n.dir.Head.IsOperator(m.Client) && m.Delegation.InForce(n.clock.wall)
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -51,41 +50,32 @@ func TestCoordinatorGetsTheFinalReplyToo(t *testing.T) {
 	r.expect(answers == 2, "the coordinator got %d answers, want the tentative and the first final one", answers)
 }
 
-// A member with a build of protocol 7 would hold a frame that it cannot decode against the coordinator's link.
-func TestCoordinatorPassesSharedSignaturesOnlyAfterTheUpgrade(t *testing.T) {
+func TestCoordinatorPassesSharedSignatures(t *testing.T) {
 	const coordinator, member = 8, 5
-	for version, want := range map[int]int{protocol.V7: 0, protocol.V8: 1} {
-		founding := rigFounding()
-		founding.Policy.Protocol = version
-		r := foundedRig(t, coordinator, founding)
-		r.restart(r.source.Export())
-		r.settle()
-		client := rigSigners[clientID]
-		q := message.NewRequest(r.cluster, client, message.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}}).Frame()
-		wire.SignTogether([]*wire.Frame{q, wire.Encode(q.Header, nil)}, client.Sign)
-		r.tell(clientID, 1, control.NewForward(client, keyOf(coordinator), q))
-		got := len(sentTo[*control.Forward](r, member))
-		r.expect(got == want, "protocol %d: a member has got the request %d times", version, got)
-	}
+	r := foundedRig(t, coordinator, rigFounding())
+	r.restart(r.source.Export())
+	r.settle()
+	client := rigSigners[clientID]
+	q := message.NewRequest(r.cluster, client, message.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}}).Frame()
+	wire.SignTogether([]*wire.Frame{q, wire.Encode(q.Header, nil)}, client.Sign)
+	r.tell(clientID, 1, control.NewForward(client, keyOf(coordinator), q))
+	got := len(sentTo[*control.Forward](r, member))
+	r.expect(got == 1, "a member has got the request %d times", got)
 }
 
-// A member with a build of protocol 7 would hold it against the coordinator's link. Other control messages
-// read the state, and a coordinator could repeat them to see later values.
-func TestCoordinatorPassesOnlyTheQuestionForClocksAndOnlyAfterTheUpgrade(t *testing.T) {
+// Other control messages read the state, and a coordinator could repeat them to see later values.
+func TestCoordinatorPassesOnlyTheQuestionForClocks(t *testing.T) {
 	const coordinator, member = 8, 5
 	for _, c := range []struct {
-		version  int
 		question control.Message
 		want     int
-	}{{protocol.V7, &control.GetVitals{}, 0}, {protocol.V8, &control.GetVitals{}, 1}, {protocol.V8, &control.GetLocks{}, 0}} {
-		founding := rigFounding()
-		founding.Policy.Protocol = c.version
-		r := foundedRig(t, coordinator, founding)
+	}{{&control.GetVitals{}, 1}, {&control.GetLocks{}, 0}} {
+		r := foundedRig(t, coordinator, rigFounding())
 		r.restart(r.source.Export())
 		r.settle()
 		question := control.Packet{Group: 1, Nonce: 1, Body: c.question}.Frame(r.cluster.Cluster)
 		r.tell(clientID, 1, control.NewForward(rigSigners[clientID], keyOf(coordinator), question))
 		got := len(sentTo[*control.Forward](r, member))
-		r.expect(got == c.want, "protocol %d: a member has got a %T %d times", c.version, c.question, got)
+		r.expect(got == c.want, "a member has got a %T %d times", c.question, got)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -59,7 +58,6 @@ type precision struct {
 }
 
 var (
-	forBalance = precision{fall: 4, rise: 4, digits: 4}
 	// A copy that fills the recorded size to directory.Tight must leave the true one below directory.Full.
 	forCopies = precision{fall: 16, rise: 4, digits: 4}
 	// While copies wait, the operator may add just what was missing.
@@ -69,13 +67,10 @@ var (
 // precisionOf returns what the planner needs of a node. In a large cluster, a shortage concerns only the nodes that it names.
 func precisionOf(s *directory.Snapshot, id int) precision {
 	names := func(x directory.Shortage) bool { return x.Node == id || len(s.Nodes) <= directory.MaxShortages }
-	switch {
-	case slices.ContainsFunc(s.Waiting.Shortages, names):
+	if slices.ContainsFunc(s.Waiting.Shortages, names) {
 		return forShortages
-	case protocol.Has(s.Protocol(), protocol.SizedCopies):
-		return forCopies
 	}
-	return forBalance
+	return forCopies
 }
 
 // describeDisk returns the account of a disk. Small changes leave the recorded account.
@@ -104,7 +99,7 @@ func (d *disks) declareDisk(stored int64) {
 	room, known := d.o.Room()
 	use := diskUse{stored, cmp.Or(d.o.LogBytes, logBytes), room}
 	d.tight = known && use.percent() >= directory.Full.Percent()
-	if !protocol.Has(d.dir.Protocol(), protocol.Balancing) || len(d.dir.Nodes) <= d.dir.Head.GroupSize && d.dir.Balance == nil {
+	if len(d.dir.Nodes) <= d.dir.Head.GroupSize && d.dir.Balance == nil {
 		return
 	}
 	self, awaited := d.dir.NodeOf(d.key), len(d.dir.Waiting.Shortages) > 0
@@ -112,11 +107,10 @@ func (d *disks) declareDisk(stored int64) {
 		return
 	}
 	row := d.dir.Capacity(self.ID)
-	sized := protocol.Has(d.dir.Protocol(), protocol.SizedCopies)
 	// A level without a size would keep the size out of the directory for a minute, in which copies could start.
-	measured := d.dir.Balance != nil || sized && use.percent() >= directory.Fair.Percent()
+	measured := d.dir.Balance != nil || use.percent() >= directory.Fair.Percent()
 	disk := describeDisk(use, row.Disk, measured, precisionOf(d.dir.Snapshot, self.ID))
-	if sized && !d.sizeHasLasted(disk, row.Disk) {
+	if !d.sizeHasLasted(disk, row.Disk) {
 		disk.Bytes = row.Disk.Bytes
 	}
 	if _, changes := row.After(disk, self, &d.dir.Policy.Settings, d.clock.wall); !changes {
@@ -159,7 +153,7 @@ func (e *env) fillsUp(id uint64) bool {
 // onDisk notes what a node has declared about itself. keeper says that this node is in group 0.
 func (d *disks) onDisk(from auth.PublicKey, m *control.Disk, keeper bool) {
 	node := d.dir.NodeOf(from)
-	if node == nil || node.Key != from || !protocol.Has(d.dir.Protocol(), protocol.Balancing) || !keeper {
+	if node == nil || node.Key != from || !keeper {
 		return
 	}
 	if d.declared == nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -70,7 +69,6 @@ func (n *Node) arriving(from auth.PublicKey, took message.Ticks) {
 
 // onRequest gives a request, which names no group, to every host that has a use for it.
 func (n *Node) onRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
-	n.follower.noteRequest(f)
 	if len(n.replicas) == 1 && n.replicas[0].Host != nil {
 		return n.replicas[0].notices.receiveRequest(from, f)
 	}
@@ -179,7 +177,6 @@ func (n *Node) onRelay(from auth.PublicKey, m *control.Relay, r *Replica) (worth
 	if r != nil {
 		if from != n.key {
 			r.policy.onRelay(&n.clock)
-			r.pages.onRelay(len(m.Request))
 		}
 		r.notices.receiveRelayed(from, f)
 	}
@@ -281,8 +278,7 @@ func (n *Node) route(m *control.GetRoute) *control.Route {
 		route.Rows = append(route.Rows, n.dir.Prove(directory.NodeRow(self.ID)))
 	}
 	// A client whose files predate the upgrade would otherwise never know that it may name its policy.
-	upgraded := !protocol.Has(n.o.Protocol, protocol.ManyClients) && protocol.Has(n.dir.Protocol(), protocol.ManyClients)
-	if upgraded && m.Policy == 0 && len(route.Rows) < control.MaxRouteRows {
+	if n.genesisPredatesPolicyNumbers() && m.Policy == 0 && len(route.Rows) < control.MaxRouteRows {
 		route.Rows = append(route.Rows, n.dir.ProveProtocol())
 	}
 	return route

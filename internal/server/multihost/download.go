@@ -6,7 +6,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -36,9 +35,6 @@ type download struct {
 
 func (d download) running() bool { return d.timeout != 0 }
 
-// cautious is false under protocol 2, whose nodes run one download at a time and never pause.
-func (f *follower) cautious() bool { return protocol.Has(f.dir.Protocol(), protocol.TreeSpreading) }
-
 // freeDownload ends the downloads that are overdue or needless. It returns a slot if another may start.
 func (f *follower) freeDownload() (free *download) {
 	slots, wait := f.downloads.slots[:], false
@@ -47,11 +43,11 @@ func (f *follower) freeDownload() (free *download) {
 		if end := min(d.timeout, d.deadline); d.running() && f.clock.reached(end) && !f.stillArriving(end, directoryPageBytes) {
 			f.endDownload(d)
 		}
-		if f.cautious() && d.source.version <= f.dir.Version {
+		if d.source.version <= f.dir.Version {
 			*d = download{}
 		}
 		if d.running() {
-			wait = wait || !f.cautious() || !f.clock.reached(d.began+pageTimeout)
+			wait = wait || !f.clock.reached(d.began+pageTimeout)
 		} else if free == nil {
 			free = d
 		}
@@ -94,7 +90,7 @@ func (f *follower) endDownload(d *download) {
 	d.timeout = 0
 	if d.source.version <= f.dir.Version {
 		failed.delete(d.source.key)
-	} else if f.cautious() {
+	} else {
 		pause, _ := failed.get(d.source.key)
 		pause.due(&f.clock, maxSourcePause)
 		failed.put(d.source.key, pause)

@@ -5,11 +5,9 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
@@ -33,8 +31,6 @@ type follower struct {
 
 	poll   backoff
 	polled int // how often, to ask each node in turn
-
-	suspectsUntil message.Ticks // until then it may have missed an upgrade; see noteRequest
 
 	executed []executed // in group 0, oldest first
 
@@ -71,15 +67,6 @@ func (f *follower) step(longest message.Ticks) {
 		for _, id := range f.dir.Audience(self.ID) {
 			f.out.send(f.dir.Nodes[id].Node, control.Packet{Body: &control.Hello{Version: f.dir.Version}})
 		}
-	}
-}
-
-// noteRequest makes the node poll for a while if a request shares its signature, and the directory's protocol version
-// lacks that. The client may know a newer directory, and gets no answer until its group does too.
-func (f *follower) noteRequest(request *wire.Frame) {
-	if request.SharesSignature() && f.clock.now >= f.suspectsUntil && !protocol.Has(f.dir.Protocol(), protocol.SharedSignatures) {
-		f.suspectsUntil = f.clock.now + 2*second
-		f.clock.soon()
 	}
 }
 

@@ -17,7 +17,7 @@ const (
 
 // linkProbes tests the links from one replica to the other members of its group. An open connection
 // proves nothing, because a firewall may drop its packets, so a link counts only once a probe has
-// come back. The probe is a Hello, which released nodes answer too. It is sent only on demand [I10].
+// come back. The probe is a Hello. It is sent only on demand [I10].
 type linkProbes struct {
 	epoch    uint64
 	answered []message.Ticks // by seat: one more than the time of the newest probe that came back; 0: none has
@@ -79,7 +79,7 @@ func (n *Node) onLinkAnswer(from auth.PublicKey, nonce uint64, m *control.Hello)
 
 // reportUnreached answers for a replica, which may be nil.
 func (n *Node) reportUnreached(r *Replica, m *control.GetUnreached) control.Message {
-	if r == nil || r.Host.Plane().Retired() || !n.hasDirectory() {
+	if r == nil || r.Host.Plane().Retired() {
 		return &control.Refusal{Reason: control.NotServed}
 	}
 	n.probeLinks(r)

@@ -51,7 +51,7 @@ func (n *Node) AwaitLinks() {
 
 // AwaitedLinks returns the members to which the node still needs a link before it is ready.
 func (n *Node) AwaitedLinks() (members []auth.PublicKey) {
-	if !n.linkWait.active || !n.hasDirectory() {
+	if !n.linkWait.active {
 		return nil
 	}
 	for r := range n.Replicas {

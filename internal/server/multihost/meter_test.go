@@ -45,13 +45,13 @@ func TestDescribeDisk(t *testing.T) {
 		recorded, want directory.Disk
 	}{
 		{0, 10 * gib, directory.Disk{}, directory.Disk{Bytes: 10 * gib}},
-		{1 * gib, 8 * gib, directory.Disk{Bytes: 10 * gib}, directory.Disk{Bytes: 10 * gib}},
+		{1 * gib, 8*gib + gib/2, directory.Disk{Bytes: 10 * gib}, directory.Disk{Bytes: 10 * gib}},
 		{0, 0, directory.Disk{Bytes: 10 * gib}, directory.Disk{Level: directory.Full, Bytes: 1}},
 		{87 * gib, 13 * gib, directory.Disk{}, directory.Disk{Level: directory.Tight, Bytes: 96 * gib}},
 		{87 * gib, 13 * gib, directory.Disk{Level: directory.Full}, directory.Disk{Level: directory.Full, Bytes: 96 * gib}},
 		{70 * gib, 30 * gib, directory.Disk{Level: directory.Full}, directory.Disk{Level: directory.Fair, Bytes: 96 * gib}},
 	} {
-		if got := describeDisk(diskUse{x.stored, logBytes, x.room}, x.recorded, true, forBalance); got != x.want {
+		if got := describeDisk(diskUse{x.stored, logBytes, x.room}, x.recorded, true, forCopies); got != x.want {
 			t.Errorf("%+v: got %+v", x, got)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/attribution"
@@ -215,8 +214,7 @@ func (n *Node) runControl() {
 		n.deposeLiar(r)
 	}
 	n.askForReadmission()
-	if n.Err() != nil || !n.hasDirectory() {
-		n.linkWait.active = false // or an upgrade would make all nodes unready at once
+	if n.Err() != nil {
 		return
 	}
 	if r := n.Replica(0); r != nil {
@@ -252,7 +250,6 @@ func (n *Node) runControl() {
 func (n *Node) pollInterval() message.Ticks {
 	self := n.dir.NodeOf(n.key)
 	expected := self == nil || len(n.joiners) > 0 || self.State == directory.Leaving // nobody tells a removed node
-	expected = expected || n.clock.now < n.follower.suspectsUntil
 	for r := range n.Replicas {
 		g, s := n.dir.Group(r.Group), r.Host.Plane().State()
 		expected = expected || g == nil || r.Host.Plane().Retired() || g.Busy() || g.Resizing() ||
@@ -265,12 +262,6 @@ func (n *Node) pollInterval() message.Ticks {
 		return 10 * second
 	}
 	return 0
-}
-
-// hasDirectory is false under protocol 1, whose nodes know no control messages.
-func (n *Node) hasDirectory() bool {
-	r := n.Replica(0)
-	return r == nil || protocol.Has(r.Host.Protocol(), protocol.Directory) || n.dir.Version > 0 || len(n.follower.ahead) > 0
 }
 
 // Wake returns after how many ticks the next round is needed, if it is; 0 means at once.
@@ -373,7 +364,7 @@ func (n *Node) Halted() message.Reason {
 	if retired && n.dir.NodeOf(n.key).Destroyed() {
 		return message.ReasonReplaced
 	}
-	replaced := retired && !n.takingSeat() && !n.owesExport() || !n.hasDirectory()
+	replaced := retired && !n.takingSeat() && !n.owesExport()
 	for r := range n.Replicas {
 		switch why := r.Host.Halted(); why {
 		case message.ReasonReplaced:

@@ -5,7 +5,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -58,7 +57,7 @@ func (p *pageScheduler) pageTime(size int) message.Ticks {
 // been slow enough to risk a view change announces one page at a time, and rests after each; see pageRest.advance.
 func (p *pageScheduler) pagesOffered(s *group.State) int {
 	size := int(s.Policy.Settings.PageBytes)
-	yields := p.copies.Yielding() && protocol.Has(s.Policy.Protocol, protocol.PacedMoves) && s.Status.Phase == directory.Sending && size > flow.MinWindow
+	yields := p.copies.Yielding() && s.Status.Phase == directory.Sending && size > flow.MinWindow
 	rest := &p.offerRest
 	if !yields || p.load.bound(&p.clock) < maxLoadTimeout {
 		*rest = pageRest{} // or all the time until the next rest would count as that of one page

@@ -92,12 +92,11 @@ func TestSourceForgetsItsRestWhileItTakesNone(t *testing.T) {
 		change func(*pacedMember)
 		want   int
 	}{
-		"without clients":     {func(m *pacedMember) { m.copies.Advance(uint64(second), 0) }, control.Window},
-		"after the seal":      {func(m *pacedMember) { m.state.Status.Phase = directory.Sealed }, control.Window},
-		"after a cancel":      {func(m *pacedMember) { m.state.Status.Phase = directory.Aborted }, control.Window},
-		"with short pages":    {func(m *pacedMember) { m.state.Policy.Settings.PageBytes = flow.MinWindow }, control.Window},
-		"without paced moves": {func(m *pacedMember) { m.state.Policy.Protocol = 2 }, control.Window},
-		"while it keeps up":   {func(m *pacedMember) { m.load = load{} }, 2},
+		"without clients":   {func(m *pacedMember) { m.copies.Advance(uint64(second), 0) }, control.Window},
+		"after the seal":    {func(m *pacedMember) { m.state.Status.Phase = directory.Sealed }, control.Window},
+		"after a cancel":    {func(m *pacedMember) { m.state.Status.Phase = directory.Aborted }, control.Window},
+		"with short pages":  {func(m *pacedMember) { m.state.Policy.Settings.PageBytes = flow.MinWindow }, control.Window},
+		"while it keeps up": {func(m *pacedMember) { m.load = load{} }, 2},
 	} {
 		m := slowSource(t)
 		m.expectOffer("at first", 1, 1)

@@ -39,9 +39,6 @@ func (p *pageScheduler) onPage(page []byte) {
 	}
 }
 
-// onRelay notes another node's request of so many bytes. A long one probably carries a page.
-func (p *pageScheduler) onRelay(size int) { p.cache.alone = p.cache.alone && size <= flow.MinWindow }
-
 // pageCache holds the pages that a member of a move's target is about to submit.
 type pageCache struct {
 	pages  map[wire.Digest]*wantedPage // of the window; at most control.Window
@@ -50,11 +47,8 @@ type pageCache struct {
 	paces  flow.Paces                  // by seat of the source
 	// fastest is the time of the quickest fetch of a long page, in ticks for each MiB; 0: none yet.
 	fastest message.Ticks
-	// alone says that this member has stepped in for the last page, and that no other member has
-	// submitted anything long since. Under protocol 2 it then does not wait for them to transfer the next.
-	alone bool
-	turns pageTurns
-	rest  pageRest
+	turns   pageTurns
+	rest    pageRest
 }
 
 type wantedPage struct {
@@ -96,55 +90,20 @@ func (p *pageScheduler) knownPages(s *group.State) (all []control.Statement) {
 		number, digest := control.PageNumber(m.Number, page), p.claims.digest(source, m.Number, page)
 		if !digest.IsZero() {
 			all = append(all, control.Statement{Subject: control.Subject{Topic: control.TopicPage, ID: number % control.Window}, Number: number, Digest: digest})
-		} else if !s.KeepsEarlyPages() {
-			break
 		}
 	}
 	return all
 }
 
 // deliverablePages returns the pages that this member should submit now.
-func (p *pageScheduler) deliverablePages(s *group.State, e *group.Env, turn int) []control.Statement {
+func (p *pageScheduler) deliverablePages(s *group.State, e *group.Env) []control.Statement {
 	if s.Status.Phase != directory.Receiving {
 		p.cache = pageCache{}
 		return nil
 	}
 	p.cache.rest.advance(p.clock.now, s.NextPage(), int(s.Policy.Settings.PageBytes))
 	maps.DeleteFunc(p.cache.pages, func(_ wire.Digest, w *wantedPage) bool { return w.number < s.NextPage() })
-	if s.KeepsEarlyPages() {
-		return p.pagesByTurns(s, e)
-	}
-	return p.pagesInOrder(s, e, turn)
-}
-
-// pagesInOrder is for a group that discards a page out of order. The primary works ahead;
-// the others step in, one after the other, if the next page is late.
-func (p *pageScheduler) pagesInOrder(s *group.State, e *group.Env, turn int) (ready []control.Statement) {
-	known, size := p.knownPages(s), int(s.Policy.Settings.PageBytes)
-	if known = known[:min(len(known), pagesAhead)]; len(known) == 0 {
-		return nil
-	}
-	if turn > 0 {
-		transfer := size
-		if p.cache.alone {
-			transfer = 0
-		}
-		if known = known[:1]; !s.Standing(e, &known[0]).Agreed || !p.speaker.stepsIn(p.env, &known[0], turn, transfer, p.pageTime(transfer)) {
-			return nil
-		}
-	}
-	gap, long := false, false
-	for ahead, st := range known {
-		st.Value = p.page(s, &st, 0)
-		// A short page would overtake a long one.
-		gap = gap || st.Value == nil || !s.Standing(e, &st).Agreed || long && len(st.Value) <= flow.MinWindow
-		gap = gap || !p.maySubmit(s, ahead, len(st.Value))
-		if long = len(st.Value) > flow.MinWindow; !gap && p.speaker.valueDue(&p.clock, p.Host, &st) {
-			ready, p.cache.alone = append(ready, st), turn > 0
-			p.submitted(st.Number, len(st.Value))
-		}
-	}
-	return ready
+	return p.pagesByTurns(s, e)
 }
 
 // page returns a known page, or nil while it is being fetched. The node's own replica of the

@@ -71,10 +71,10 @@ func TestMemberKeepsOnlyThePagesThatItsGroupNeeds(t *testing.T) {
 	s.Status.Move, s.Status.Phase = 1, directory.Receiving
 	imported, next := wire.Digest{1}, wire.Digest{2}
 	replica.pages.cache.pages = map[wire.Digest]*wantedPage{imported: {number: s.NextPage() - 1}, next: {number: s.NextPage()}}
-	replica.pages.deliverablePages(&s, replica.Host.Plane().Env(), 0)
+	replica.pages.deliverablePages(&s, replica.Host.Plane().Env())
 	r.expect(replica.pages.cache.pages[imported] == nil && replica.pages.cache.pages[next] != nil, "I7: the cache holds %v", replica.pages.cache.pages)
 	s.Status.Phase = directory.Aborted
-	replica.pages.deliverablePages(&s, replica.Host.Plane().Env(), 0)
+	replica.pages.deliverablePages(&s, replica.Host.Plane().Env())
 	r.expect(len(replica.pages.cache.pages) == 0, "I7: pages outlive their move")
 }
 

@@ -25,6 +25,12 @@ func policyStatement(have, next *directory.Policy) control.Statement {
 	return control.NewStatement(control.TopicPolicy, 0, next.Number, whole)
 }
 
+// genesisPredatesPolicyNumbers reports whether a client that knows only the genesis names no policy in its
+// questions for routes, until it has a proof of the version in force.
+func (n *Node) genesisPredatesPolicyNumbers() bool {
+	return !protocol.Has(n.o.Protocol, protocol.ManyClients)
+}
+
 // policyTurn gets a new policy ordered in one slot, because every group of the cluster pays for
 // it. The first f backups state it, and the primary adds its statement to the batch with theirs.
 // All others step in only if that has not worked.

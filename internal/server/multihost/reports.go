@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -49,13 +48,13 @@ func (n *Node) trafficStatement(r *Replica, s *group.State, e *group.Env) []cont
 
 // sizesCopies reports whether the planner needs the group's size even without rebalancing, to tell whether copies fit.
 func (n *Node) sizesCopies(r *Replica, s *group.State) bool {
-	return protocol.Has(n.dir.Protocol(), protocol.SizedCopies) && (n.dir.Balance != nil || r.census.bytes >= s.Policy.Floor().Bytes)
+	return n.dir.Balance != nil || r.census.bytes >= s.Policy.Floor().Bytes
 }
 
 // outgrewReport reports whether a copy that fits by the group's last report could fill a disk, so the next must not wait long.
 func (n *Node) outgrewReport(r *Replica, s *group.State) bool {
 	reported := s.Report.Total.Bytes
-	return protocol.Has(n.dir.Protocol(), protocol.SizedCopies) && r.census.bytes-reported > max(reported, s.Policy.Floor().Bytes)/8
+	return r.census.bytes-reported > max(reported, s.Policy.Floor().Bytes)/8
 }
 
 // wantsReport reports whether the group's last report is missing or outdated. Until one

@@ -83,12 +83,12 @@ func (s *speaker) statementDue(c *clock, h *host.Host, st *control.Statement) bo
 }
 
 // stepsIn reports whether this member should submit the value of an agreed statement. Each
-// member before it gets the time to transfer so many bytes to the group, after a pause.
-func (s *speaker) stepsIn(e *env, st *control.Statement, turn, size int, pause message.Ticks) bool {
+// member before it gets the time to transfer so many bytes to the group.
+func (s *speaker) stepsIn(e *env, st *control.Statement, turn, size int) bool {
 	u := s.utterance(st)
 	u.agreedAt = cmp.Or(u.agreedAt, e.clock.now+1)
-	at := u.agreedAt - 1 + message.Ticks(turn)*(turnLength+pause+message.Ticks(flow.Transit(size)))
-	return e.clock.reached(at) && (turn == 0 || size == 0 || !e.stillArriving(at, size))
+	at := u.agreedAt - 1 + message.Ticks(turn)*(turnLength+message.Ticks(flow.Transit(size)))
+	return e.clock.reached(at) && (turn == 0 || !e.stillArriving(at, size))
 }
 
 // Renew asks group 0 once to rotate the node's key, inside a round. Once its members have allowed that, Halted

@@ -81,8 +81,6 @@ func (k *timekeeper) onPacket(r *Replica, from auth.PublicKey, p control.Packet)
 		return true
 	case *control.Clock:
 		reading = groupclock.Reading(*m)
-	case *control.Vitals:
-		reading = groupclock.Reading{Host: m.ClockMillis, Earliest: m.ClockMillis, Latest: m.ClockMillis}
 	default:
 		return false
 	}
@@ -142,18 +140,14 @@ func (k *timekeeper) unsaved(r *Replica) bool {
 
 // pollsClocks reports whether a replica can compare its time with those of the other members.
 func (n *Node) pollsClocks(r *Replica) bool {
-	return !n.stopped && !r.Host.Plane().Retired() && n.hasDirectory()
+	return !n.stopped && !r.Host.Plane().Retired()
 }
 
 // readClocks gives every replica's clock the host's readings.
 func (n *Node) readClocks(now message.Ticks, host int64) {
 	n.timekeeper.readAt, n.timekeeper.host = now, host
 	for r := range n.Replicas {
-		if n.hasDirectory() {
-			r.time.Advance(int64(now)*tickMillis, host)
-		} else {
-			r.time.Mirror(host)
-		}
+		r.time.Advance(int64(now)*tickMillis, host)
 	}
 	n.setControlTime()
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
-// upgrader is a node's part in an upgrade from protocol 2 or later.
+// upgrader is a node's part in an upgrade.
 type upgrader struct {
 	*env
 

@@ -56,13 +56,10 @@ func TestClientFromBeforeAnUpgradeLearnsToNameItsPolicy(t *testing.T) {
 		r.must(err)
 		return len(answer.Rows), path.Request()
 	}
-	usual, next := lookUp()
-	r.expect(next.Policy == 0, "before the upgrade, the client names policy %d", next.Policy)
-
 	r.edit.InheritUpgrade(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.Newest}}, protocol.Newest, 0)
 	r.announce()
-	_, next = lookUp()
-	r.expect(next.Policy == r.source.Policy.Number, "after it, the client names policy %d of %d", next.Policy, r.source.Policy.Number)
+	first, next := lookUp()
+	r.expect(next.Policy == r.source.Policy.Number, "the client names policy %d of %d", next.Policy, r.source.Policy.Number)
 	rows, _ := lookUp()
-	r.expect(rows == usual, "later routes have %d rows, not %d", rows, usual)
+	r.expect(rows == first-1, "the first route has %d rows, and later ones %d", first, rows)
 }

@@ -30,7 +30,7 @@ func TestJumpDuringARoundReachesNoBatch(t *testing.T) {
 	})
 }
 
-// answerPolls has some keys answer the polls of node 4 as an earlier release does, with clocks that are some milliseconds behind.
+// answerPolls has some keys answer the polls of node 4, with clocks that are some milliseconds behind.
 func (r *rig) answerPolls(behind int64, from ...int) {
 	r.sent = nil
 	r.Replica(1).time.Suspect()
@@ -46,10 +46,9 @@ func (r *rig) answerPollsOnce(behind int64, from ...int) {
 	r.round(func() {
 		for _, x := range sent {
 			p, _ := control.Decode(rigCluster, x.Frame)
-			_, unknown := p.Body.(*control.Clock)
-			r.expect(!unknown, "an earlier release is sent a message that it does not know")
 			if _, asks := p.Body.(*control.GetVitals); asks {
-				p.Body = &control.Vitals{ClockMillis: r.timekeeper.host - behind}
+				at := r.timekeeper.host - behind
+				p.Body = &control.Clock{Host: at, Earliest: at, Latest: at}
 				for _, id := range from {
 					r.Receive(keyOf(id), p.Frame(rigCluster))
 				}
@@ -58,7 +57,7 @@ func (r *rig) answerPollsOnce(behind int64, from ...int) {
 	})
 }
 
-func TestClockFollowsMembersOfAnEarlierRelease(t *testing.T) {
+func TestClockFollowsOnlyMembers(t *testing.T) {
 	r := runningRig(t, 4)
 	r.answerPolls(5000, 5, 8, 9, clientID, strangerID)
 	r.expect(r.Replica(1).Correction() == 0, "one member and some strangers have moved the clock")

@@ -29,9 +29,8 @@ func (n *Node) witness(r *Replica, s *group.State) {
 		switch {
 		case !standing.Open:
 		case !standing.Agreed && n.holdsBack(r, s, &st, turn):
-		// Members that take turns state every page, which shows the others that they are up.
-		case standing.Agreed && (len(st.Value) > shortValue || st.Topic == control.TopicPage && !s.KeepsEarlyPages()):
-			if st.Topic != control.TopicPage && r.speaker.stepsIn(&n.env, &st, turn, len(st.Value), 0) && r.speaker.valueDue(&n.clock, r.Host, &st) {
+		case standing.Agreed && len(st.Value) > shortValue:
+			if r.speaker.stepsIn(&n.env, &st, turn, len(st.Value)) && r.speaker.valueDue(&n.clock, r.Host, &st) {
 				long = append(long, st)
 			}
 		case !slices.Contains(standing.Authors, n.key) && r.speaker.statementDue(&n.clock, r.Host, &own):
@@ -42,7 +41,7 @@ func (n *Node) witness(r *Replica, s *group.State) {
 			}
 		}
 	}
-	long = append(long, r.pages.deliverablePages(s, e, turn)...)
+	long = append(long, r.pages.deliverablePages(s, e)...)
 	for batch := range slices.Chunk(short, control.MaxStatements) {
 		n.out.submit(&r.speaker, &e.Epoch, batch...)
 	}

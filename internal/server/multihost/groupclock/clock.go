@@ -117,9 +117,6 @@ func (c *Clock) Advance(monotonic, host int64) {
 	c.correction, c.slew, c.slewedAt = c.correction+gain, c.slew-gain, c.slewedAt+most*slewDivisor
 }
 
-// Mirror replaces Advance in a group that cannot poll. The member's time is then its host's clock.
-func (c *Clock) Mirror(host int64) { c.started, c.host, c.correction = false, host, 0 }
-
 // Suspect says that some member's time may be wrong, so that all should poll.
 func (c *Clock) Suspect() { c.wanted, c.alert = true, true }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/machine"
@@ -320,11 +319,10 @@ func (b *Builder) doubt(own Recovered, successor *Successor) string {
 // members. They have acknowledged nothing if each of their quorums has a survivor that never joined them.
 // The verdict decides the successor's root, so all builds that run a protocol version must share it.
 func (b *Builder) coverage(executed message.Seq, next wire.Digest) Coverage {
-	version := b.job.Directory.Protocol()
-	c := Coverage{Members: b.logs.Last().Config.Size(), Intact: b.intact, Known: b.logs.Known(version), Executed: executed, Outdated: b.logs.Outdated()}
+	c := Coverage{Members: b.logs.Last().Config.Size(), Intact: b.intact, Known: b.logs.Known(), Executed: executed, Outdated: b.logs.Outdated()}
 	switch step := b.old.Orders.Step; {
 	case next.IsZero():
-	case protocol.Has(version, protocol.ClosedEpochs) && step.Pending() && step.Next.Members.Digest() == next && EnoughLogs(step.Next.Size(), b.waiting):
+	case step.Pending() && step.Next.Members.Digest() == next && EnoughLogs(step.Next.Size(), b.waiting):
 		c.Known = executed
 	default:
 		c.Outdated = true
@@ -361,9 +359,7 @@ func (b *Builder) fill(into Store, successor *Successor) (state message.Checkpoi
 	if m, ok := o.Machine.(machine.Bumper); ok && successor.Lossy {
 		out.Bumper, out.Bump = m, machine.Bump{To: machine.BumpTarget(b.terms.Started)}
 	}
-	if protocol.Has(s.Protocol(), protocol.EndedLogins) {
-		out.Logins, _ = o.Machine.(LoginEnder)
-	}
+	out.Logins, _ = o.Machine.(LoginEnder)
 	out.Leases, _ = o.Machine.(LeaseRestarter)
 	return successor.Write(out)
 }

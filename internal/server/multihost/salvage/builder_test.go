@@ -126,10 +126,7 @@ func TestSlotsBeyondAClosingAreNoLoss(t *testing.T) {
 	for epoch, want := range []message.Seq{closed, closed + 1} {
 		log := Log{Closings: g.Epoch.Chain, Records: [][]byte{slotRecord(uint64(epoch), closed+1)}}
 		logs := Read(first, nil, []Log{log}, auth.Ed25519{})
-		if got := logs.Known(protocol.V3); got != closed+1 {
-			t.Errorf("under protocol 3 the logs know slot %d, and those of release v0.3 slot %d", got, closed+1)
-		}
-		if got := logs.Known(protocol.Newest); got != want {
+		if got := logs.Known(); got != want {
 			t.Errorf("with a slot of epoch %d, the logs know slot %d, want %d", epoch, got, want)
 		}
 	}
@@ -146,10 +143,6 @@ func TestEpochThatCannotHaveBegunIsNoLoss(t *testing.T) {
 		}
 		if b.coverage(29, wire.Digest{1}).Complete() {
 			t.Error("unknown members count as not having begun")
-		}
-		b.job.Directory.Policy.Protocol = protocol.V3
-		if b.coverage(29, b.old.Orders.Step.Next.Members.Digest()).Complete() {
-			t.Error("under protocol 3, the builder attests another state than release v0.3")
 		}
 	}
 }

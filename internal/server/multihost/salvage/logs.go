@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -210,17 +209,11 @@ func (l *Logs) Ahead(log Log) bool {
 	})
 }
 
-// Known returns the highest slot that any log speaks of, with or without proof. From protocol 4 on, only
+// Known returns the highest slot that any log speaks of, with or without proof. Only
 // the last epoch counts: what an earlier one has prepared beyond its closing slot was never executed.
-func (l *Logs) Known(version int) (known message.Seq) {
-	epochs := l.epochs
-	if protocol.Has(version, protocol.ClosedEpochs) {
-		epochs = epochs[len(epochs)-1:]
-	}
-	for _, e := range epochs {
-		for _, log := range e.logs {
-			known = max(known, log.Known())
-		}
+func (l *Logs) Known() (known message.Seq) {
+	for _, log := range l.epochs[len(l.epochs)-1].logs {
+		known = max(known, log.Known())
 	}
 	return known
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/machine"
@@ -31,12 +30,12 @@ func NewSuccessor(d *directory.Snapshot, lost *directory.Group, own Recovered) *
 }
 
 // outdatedByTarget reports whether a group had sealed a move whose target may have served, and has been rebuilt without
-// those writes. It needs protocol 7, because the builds of a cluster must attest the same root.
+// those writes.
 func outdatedByTarget(d *directory.Snapshot, source *directory.Group, status directory.Status) bool {
 	m := source.Orders.Move
 	sealed := status.Move == m.Number && status.Phase == directory.Sealed
 	target := d.Group(m.Target)
-	return protocol.Has(d.Protocol(), protocol.Rollbacks) && sealed && m.Stage == directory.Cancelled && target != nil && target.LostFrom != 0
+	return sealed && m.Stage == directory.Cancelled && target != nil && target.LostFrom != 0
 }
 
 // Lacks reports whether any of these ranges is still missing.
