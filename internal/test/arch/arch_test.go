@@ -31,6 +31,7 @@ func TestTree(t *testing.T) {
 		{"commands", CheckCommands(tree)},
 		{"pure", CheckPure(tree)},
 		{"versions", CheckVersions(tree)},
+		{"old versions", CheckOldVersions(tree, oldVersionExceptions)},
 		{"maps", impureMaps},
 		{"function literals", CheckFuncLiterals(tree)},
 		{"long functions", CheckLongFunctions(tree)},
