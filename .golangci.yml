@@ -120,7 +120,7 @@ linters:
       # These tests are long because of their tables. A length may only shrink.
       - {linters: [funlen], path: ^internal/cli/evidence_test\.go$, text: 'TestVerifyNeedsNoCluster. is too long \(71 '}
       - {linters: [funlen], path: ^internal/cli/refuse_test\.go$, text: 'TestStartRefuses. is too long \(70 '}
-      - {linters: [funlen], path: ^internal/cli/root_test\.go$, text: 'TestUsageErrors. is too long \(75 '}
+      - {linters: [funlen], path: ^internal/cli/root_test\.go$, text: 'TestUsageErrors. is too long \(72 '}
       - {linters: [funlen], path: ^internal/tool/health/verdict_test\.go$, text: 'TestJudge. is too long \(69 '}
       - {linters: [funlen], path: ^kv/access_test\.go$, text: 'TestAuthority. is too long \(86 '}
 
