@@ -1,7 +1,6 @@
 package scalesim
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -19,9 +18,8 @@ type Options struct {
 	Nodes, GroupSize     int
 	Zones, Organisations int // that nodes are assigned to in turn; 0: no labels
 
-	ZoneOf   []string // by node ID; overrides Zones for the nodes that it covers
-	HostOf   []int    // by node ID; each other node has a host of its own
-	Protocol int      // 0: the newest
+	ZoneOf []string // by node ID; overrides Zones for the nodes that it covers
+	HostOf []int    // by node ID; each other node has a host of its own
 }
 
 // Cluster is a directory with modelled groups.
@@ -48,7 +46,7 @@ func New(o Options, observe func(directory.Stamp, []directory.Row)) (*Cluster, e
 	c := &Cluster{Snapshot: &directory.Snapshot{}, Now: 1, options: o, store: directory.Memory{}, observe: observe}
 	nodes := c.Newcomers(o.Nodes)
 	c.Founding = &directory.Founding{Threshold: 1, Nodes: nodes, Groups: planner.Layout(nodes, o.GroupSize),
-		Policy: directory.FirstPolicy(cmp.Or(o.Protocol, protocol.Newest))}
+		Policy: directory.FirstPolicy(protocol.Newest)}
 	if err := c.Founding.Check(); err != nil {
 		return nil, err
 	}
