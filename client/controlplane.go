@@ -37,6 +37,10 @@ func (p ControlPlane) ReadQuery(ctx context.Context, op []byte) ([]byte, error) 
 	return out.Result, out.Err
 }
 
+// CheckVersion returns the error that all calls get if the cluster's protocol version is too old for this program.
+// It returns nil if ctx ends before that is known.
+func (p ControlPlane) CheckVersion(ctx context.Context) error { return p.Client.conn.CheckVersion(ctx) }
+
 // Group returns a client of one group's cluster keyspace that shares the links.
 func (p ControlPlane) Group(id uint64) *Client {
 	return p.Client.bind(conn.Binding{Keyspace: string(pbft.ClusterKeyspace), Group: id})

@@ -49,8 +49,7 @@ type versionCheck struct {
 	askAt     time.Time // from when on they may run again
 }
 
-// CheckVersion returns the error that calls get from an old cluster, or nil. It precedes what is not a Call
-// and may change the cluster.
+// CheckVersion returns the error that calls get from an old cluster, or nil. It is for callers that send no Call.
 func (s *Keyspace) CheckVersion(ctx context.Context) error {
 	s.Router.routing.Lock()
 	needed := s.Router.version.needed

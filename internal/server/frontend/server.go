@@ -31,8 +31,20 @@ type Server struct {
 	clientTLS, metricsTLS *files.ServerTLS // nil without TLS
 }
 
+// versionWait bounds the wait for the cluster's protocol version, because a gateway may start before the nodes.
+const versionWait = 2 * time.Second
+
+func checkVersion(ctx context.Context, c *client.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, versionWait)
+	defer cancel()
+	return c.ControlPlane().CheckVersion(ctx)
+}
+
 // Open checks the options and binds their addresses. The caller then calls Run or Start.
 func Open(ctx context.Context, c *client.Client, o Options) (*Server, error) {
+	if err := checkVersion(ctx, c); err != nil {
+		return nil, err
+	}
 	g, err := o.limits()
 	if err != nil {
 		return nil, err

@@ -20,15 +20,19 @@ const (
 
 // View returns the best directory available: the current one, else the newest that a
 // node has, else the one on disk. The warning is empty only in the first case.
-// It fails only if the key is refused or ctx is cancelled.
+// It fails only if the key is refused, the cluster's protocol version is too old, or ctx is cancelled.
 func (c *Conn) View(ctx context.Context) (_ *directory.Snapshot, warning string, _ error) {
 	switch _, err := c.Latest(ctx); {
 	case errors.Is(err, client.ErrDenied):
 		return nil, "", err
 	case err != nil:
 		warning = WarningNoAnswer
-	case !c.confirm(ctx):
-		warning = WarningNoQuorum
+	default:
+		if err := c.confirm(ctx); errors.Is(err, errors.ErrUnsupported) {
+			return nil, "", err
+		} else if err != nil {
+			warning = WarningNoQuorum
+		}
 	}
 	if err := Interrupted(ctx); err != nil {
 		return nil, "", err
@@ -47,14 +51,14 @@ func (c *Conn) View(ctx context.Context) (_ *directory.Snapshot, warning string,
 }
 
 // confirm fetches the current directory, unless too few of group 0 are connected.
-func (c *Conn) confirm(ctx context.Context) bool {
+func (c *Conn) confirm(ctx context.Context) error {
 	probing, cancel := sshagent.WithTimeout(ctx, stragglerTime)
 	defer cancel()
 	up := slices.DeleteFunc(c.root.Probe(probing), func(p client.Probe) bool { return !p.Connected && p.Failure != "" })
 	reading, cancel := sshagent.WithTimeout(ctx, c.confirmTimeout(len(up) >= c.root.Config().Size().Quorum()))
 	defer cancel()
 	_, err := c.Directory(reading)
-	return err == nil
+	return err
 }
 
 // confirmTimeout is short if group 0 looks lost, so that commands answer quickly in an outage. A
