@@ -37,10 +37,16 @@ func listedRows(t *testing.T) (listed []mutant) {
 	return append(listed, tableRows()...)
 }
 
+// ungated are the features that no code asks for any more: only running nodes use them, and those serve no older cluster.
+var ungated = map[string]bool{"EndedLogins": true, "ClosedEpochs": true}
+
 // featureRows turns off each feature of the frozen protocol versions. The workload of its name must then have another transcript.
 func featureRows(t *testing.T, root string) (rows []mutant) {
 	for version := features.FirstPinned; version <= features.LastPinned; version++ {
 		for _, name := range features.Names(t, root, version) {
+			if ungated[name] {
+				continue
+			}
 			off := row{file: features.File, function: "Has", verb: "before", text: "return max(", with: "if f == " + name + " { return false }"}
 			golden := fmt.Sprintf("./internal/test/compat/protocol%d TestGolden$/%s$", version, name)
 			rows = append(rows, mutant{where: fmt.Sprintf("protocol%d/%s", version, name), name: "the feature is off",

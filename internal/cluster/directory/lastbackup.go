@@ -2,7 +2,6 @@ package directory
 
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 const lastBackupRow = "l" // from protocol 3 on
@@ -31,9 +30,6 @@ func (d *Directory) RecordBackup(r BackupRecord, present int64) {
 	r.Time = max(1, min(r.Time, present))
 	d.put(lastBackupRow, &r)
 }
-
-// RecordsBackups reports whether the protocol in force keeps LastBackup.
-func (s *Snapshot) RecordsBackups() bool { return protocol.Has(s.Protocol(), protocol.BackupRecords) }
 
 // LastBackupTime returns the Time of the last backup, or 0.
 func (s *Snapshot) LastBackupTime() int64 {
