@@ -8,6 +8,7 @@
 # Never replace the fixtures with a later build's: they stand for data that users already have, so the
 # script keeps those that exist. The keys in them are test keys.
 # internal/test/compat/fixture.go lists the fixtures, and the tests beside it state what they contain.
+# Run scripts/inventories.sh after this script.
 set -euo pipefail
 
 tagma=$(realpath "$1") out=$(realpath "$2") base=${3:-}
@@ -37,7 +38,7 @@ stop() {
 # create NAME [INIT-FLAG...] starts a cluster and writes the first part of the contents.
 create() {
   export TAGMA_DIR=$1
-  t init --nodes $nodes --base-port "$port" "${@:2}"
+  "${init:-t}" init --nodes $nodes --base-port "$port" "${@:2}"
   port=$((port + 10))
   start_all
   for value in one two three; do t put greeting $value; done
@@ -304,10 +305,35 @@ upgrading() {
   pack release8-upgrading
 }
 
+# without_operator NAME INIT-FLAG... kills a cluster whose genesis has no operator keys.
+without_operator() {
+  remove_operator() { t "$@" --dir template && ./nooperator template/client/genesis.json "$TAGMA_DIR" && rm -r template; }
+  init=remove_operator create "$@"
+  finish
+  stop KILL
+  pack "$1"
+}
+
+# counter kills a node of examples/counter, whose machine has neither a version nor a command line of package servicecli.
+counter() {
+  t init --dir counter-1 --nodes 1 --base-port "$port" --protocol 1
+  go build -C source -trimpath -ldflags=-w -o "$work/counter-program" ./examples/counter
+  ./counter-program node counter-1/node-0 2>>nodes.log &
+  pids=($!)
+  await ./counter-program add counter-1 0 >/dev/null
+  for amount in 5 7 30; do ./counter-program add counter-1 $amount >/dev/null; done
+  stop KILL
+  mv counter-1 counter
+  pack counter
+}
+
 [[ $("$tagma" version -w json) == *'"protocol":8'* ]] || { echo "fixtures: $tagma is not v0.8" >&2 && exit 2; }
 port=${base:-21640}
-build_with 4b7db68 halfdelete
+build_with 4b7db68 halfdelete nooperator
 upgraded_node
 moving_groups
 founded_old
 upgrading
+nodes=1 without_operator no-operator-1 --protocol 1
+nodes=2 without_operator no-operator-7 --protocol 7 --group-size 1 --set rebalance=off
+counter

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -82,13 +83,18 @@ func pairs(t *testing.T, c *client.Client, op kv.Range) (list []string) {
 	return list
 }
 
-// checkShop checks the keys, users and roles of the keyspace "shop". The client must
-// be logged in as root, as a fixture's client is.
-func checkShop(t *testing.T, c *client.Client) {
-	var orders []string
+// storedOrders returns the pairs with the prefix "orders/" that many fixtures have.
+func storedOrders() (orders []string) {
 	for i := 100; i < 400; i++ {
 		orders = append(orders, fmt.Sprintf("orders/%d=order %d", i, i))
 	}
+	return orders
+}
+
+// checkShop checks the keys, users and roles of the keyspace "shop". The client must
+// be logged in as root, as a fixture's client is.
+func checkShop(t *testing.T, c *client.Client) {
+	orders := storedOrders()
 	root, ann, all := c.As("root"), c.As("ann"), kv.Range{Interval: everything}
 	equal(t, pairs(t, root, all), append(orders, "secret=hidden")...)
 	equal(t, ask[kv.AccessReply](t, root, kv.Access{Do: kv.UserList}).Names, "ann", "root")
@@ -110,4 +116,23 @@ func checkContents(t *testing.T, dir string) {
 	if _, revision, err := c.Put(t.Context(), kv.Put{Key: []byte("new")}); err != nil || revision != 11 {
 		t.Errorf("put: revision %d, %v; want revision 11", revision, err)
 	}
+}
+
+func checkHealthyContents(c *operated) {
+	checkContents(c.t, c.Dir)
+	awaitVersion(c.tagma, c, protocol.OldestServed)
+	c.requireNoEvidence()
+}
+
+func checkContentsBesideALiar(c *operated) {
+	c.Stop(2)
+	c.Start(2, c.tagma, "--byzantine", "lie")
+	awaitVerdicts(c.t, c.tagma, c.Dir, "[{ok} {ok} {lying} {ok}]")
+	checkContents(c.t, c.Dir)
+}
+
+// checkNewOperator requires that the key from the migration governs the cluster.
+func checkNewOperator(c *operated) {
+	checkHealthyContents(c)
+	c.run("config", "set", "max-txn-ops", "200")
 }

@@ -119,6 +119,13 @@ const (
 	Release8Upgrading Fixture = "release8-upgrading"
 )
 
+// Fixtures that v0.8 wrote at older protocol versions. All were stopped with kill -9 right after a write.
+const (
+	NoOperator1 Fixture = "no-operator-1" // one node of version 1 without operator keys, with the contents of Killed
+	NoOperator7 Fixture = "no-operator-7" // the same of version 7, on two nodes with groups of one
+	Counter     Fixture = "counter"       // one node of examples/counter at version 1, whose sum is 42
+)
+
 // OpenTransaction is a cluster of protocol version 3 from shortly before v0.3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.

@@ -47,13 +47,13 @@ func (c *operated) enableNewestProtocol() {
 	c.t.Helper()
 	c.run("status", "--wait")
 	c.run("upgrade", "--yes")
-	awaitVersion(c, client.NewestProtocol())
+	awaitVersion(c.tagma, c, client.NewestProtocol())
 }
 
 // awaitVersion waits until status succeeds, with every group at a version. The groups may have any size.
-func awaitVersion(c *operated, version int) {
+func awaitVersion(tagma string, c *operated, version int) {
 	c.t.Helper()
-	awaitStatus(c.t, c.tagma, c.Dir, fmt.Sprint("healthy groups at protocol ", version), func(groups []groupStatus[verdict], code int) bool {
+	awaitStatus(c.t, tagma, c.Dir, fmt.Sprint("healthy groups at protocol ", version), func(groups []groupStatus[verdict], code int) bool {
 		return code == 0 && !slices.ContainsFunc(groups, func(g groupStatus[verdict]) bool { return g.Protocol != version })
 	})
 }

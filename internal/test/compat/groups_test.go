@@ -4,107 +4,37 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TestGroupFixtures opens what scripts/fixtures.sh wrote with v0.2.
-func TestGroupFixtures(t *testing.T) {
-	t.Parallel()
-	for _, f := range []Fixture{GroupsClean, GroupsKilled} {
-		t.Run(string(f), func(t *testing.T) {
-			testenv.FullTier(t)
-			c, move := startGroups(t, f)
-			c.run("proposal", "submit", filepath.Join(c.Dir, "proposal"))
-			c.await("the proposed setting", func(s *directory.Snapshot) bool { return s.Policy.Settings.TxnOps == 200 })
-			checkFixture(t, c, move, 2)
-		})
-	}
-	t.Run(string(GroupsBackup), func(t *testing.T) {
-		tagma, dir := testcluster.Tagma(t), Unpack(t, GroupsBackup)
-		output(t, dir, tagma, "verify", "backup")
-		args := []string{"restore", "backup", "--spare-keys", "--dir", "restored", "--propose", "proposal"}
-		args = append(args, testcluster.AddressFlags(t, "--node", 4)...)
-		output(t, dir, tagma, args...)
-		sign(t, tagma, dir, filepath.Join(dir, "proposal"))
-		output(t, dir, tagma, "restore", "backup", "--dir", "restored", "--proposal", "proposal")
-		c := testcluster.Attach(t, filepath.Join(dir, "restored"))
-		c.StartAll(tagma)
-		_, err := connect(t, c.Dir, "shop").Login(t.Context(), "root", "root-password") // the client has a new key
-		check(t, err)
-		checkRestoredContents(t, c.Dir)
-		checkGroupContents(t, c.Dir, "client-")
-	})
+// checkMigratedGroups is for GroupsClean and GroupsKilled. Their signed proposal names the old cluster.
+func checkMigratedGroups(c *operated) {
+	commandFails(c.t, "cluster", c.tagma, "proposal", "submit", filepath.Join(c.Dir, "proposal"), "--dir", c.Dir, "--timeout", "1m")
+	checkGroups(c)
 }
 
-// attachAtOwnPorts unpacks a cluster, and returns it with the directory that its client has saved.
-//
-// Changing the nodes' addresses would take operator commands, which alter the state under test.
-// So the nodes keep their ports, which lie outside the ranges of testport, of demos and of ephemeral ports,
-// and concurrent runs of one fixture take turns by binding the first port for UDP.
-func attachAtOwnPorts(t *testing.T, f Fixture) (*testcluster.Processes, *directory.Copy) {
-	return attachDirAtOwnPorts(t, Unpack(t, f))
+func checkRelease8Groups(c *operated) {
+	c.run("proposal", "submit", filepath.Join(c.Dir, "proposal"))
+	c.await("the proposed setting", func(s *directory.Snapshot) bool { return s.Policy.Settings.TxnOps == 200 })
+	checkGroups(c)
+	gateway := c.dynamoGateway(c.tagma, "client")
+	checkStoredStream(gateway, c.Dir)
+	checkOrders(gateway)
 }
 
-// attachDirAtOwnPorts is attachAtOwnPorts for a cluster that is already unpacked.
-func attachDirAtOwnPorts(t *testing.T, dir string) (*testcluster.Processes, *directory.Copy) {
-	c := testcluster.Attach(t, dir)
-	_, saved, err := files.ReadKnown(filepath.Join(c.Dir, "client"))
-	check(t, err)
-	testcluster.Await(t, func() error {
-		lock, err := net.ListenPacket("udp", saved.Nodes[0].Address)
-		if err == nil {
-			t.Cleanup(func() { check(t, lock.Close()) })
-		}
-		return err
-	})
-	return c, saved
-}
-
-// startGroups runs a fixture's nodes with this build, and returns the move that was under way.
-func startGroups(t *testing.T, f Fixture) (*operated, directory.Move) {
-	tagma := testcluster.Tagma(t)
-	c, saved := attachAtOwnPorts(t, f)
-	move := saved.Owner([]byte("shop")).Orders.Move
-	if move.Number == 0 || move.Stage != directory.Copying {
-		t.Fatalf("the fixture has the move %+v", move)
-	}
-	c.StartAll(tagma)
-	return operate(t, c), move
-}
-
-// checkFixture waits for the end of the move, and checks all that the fixture holds.
-func checkFixture(t *testing.T, c *operated, move directory.Move, version int) {
-	owner := move.Target
-	if time.Now().UnixMilli() < move.Started { // a clock that is behind the fixture's cancels the move
-		owner = move.Source
-	}
-	if got := c.await("the end of the move", noneBusy).Owner([]byte("shop")).ID; got != owner {
-		t.Errorf("group %d owns the keyspace after %+v", got, move)
-	}
-	checkMovedContents(t, c, version)
-}
-
-// checkMovedContents checks all that a fixture with groups holds, wherever its move has left the keyspace.
-func checkMovedContents(t *testing.T, c *operated, version int) {
-	checkContents(t, c.Dir)
-	checkGroupContents(t, c.Dir, "")
-	checkCursor(t, c.Dir)
-	checkReceipt(t, c.Dir)
-	c.awaitHealth(version)
-	c.requireNoEvidence()
+// checkGroups checks all that a fixture with groups holds, wherever its move has left the keyspace.
+func checkGroups(c *operated) {
+	checkGroupContents(c.t, c.Dir, "")
+	checkCursor(c.t, c.Dir)
+	checkHealthyContents(c)
 }
 
 func openOrders(t *testing.T, dir string) *client.Table {
@@ -156,13 +86,6 @@ func checkCursor(t *testing.T, dir string) {
 		}
 	}
 	equal(t, got, "note/2", "note/3", "note/4")
-}
-
-func checkReceipt(t *testing.T, dir string) {
-	out := output(t, dir, testcluster.Tagma(t), "receipt", "verify", "receipt.json", "--genesis", "client/genesis.json")
-	if !strings.Contains(out, "greeting") || !strings.Contains(out, "three") {
-		t.Errorf("the receipt proves:\n%s", out)
-	}
 }
 
 // sign adds the signatures of the two operators in dir to a proposal.

@@ -7,57 +7,27 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TestInterruptedFixture opens what v0.4 wrote. The copies share their ports.
-func TestInterruptedFixture(t *testing.T) {
-	testenv.FullTier(t)
-	t.Parallel()
-	dir := Unpack(t, Interrupted)
-	for i, name := range []string{"uploading", "settling", "checking", "closing", "switching", "finished", "cancelled"} {
-		t.Run(name, func(t *testing.T) {
-			checkStagedRestore(t, startNode0(t, filepath.Join(dir, name)), directory.RestorePhase(i), filepath.Join(dir, "backup"))
-		})
+// stagedRestore returns the check of a restore that ends in a phase. The table, which has a shard on each node, must be
+// wholly restored if the restore was decided. Otherwise it must be wholly unchanged, until the operator repeats the command.
+func stagedRestore(end directory.RestorePhase) func(*operated) {
+	return func(c *operated) {
+		t := c.t
+		if r := must(c.conn.Directory(t.Context())).Restore; r == nil || r.Phase != end {
+			t.Fatalf("want a restore that is %s, got %+v", end, r)
+		}
+		if end == directory.RestoreCancelled {
+			checkAccounts(t, c.Dir, 20, "changed")
+			c.run("restore", filepath.Join(c.Dir, "..", "backup"), "--table", "bank", "--yes")
+		}
+		checkAccounts(t, c.Dir, 10, "saved")
+		_, _, err := openBank(t, c.Dir).Txn(t.Context(), kv.Txn{Then: putAccounts(10, "written")}) // no shard is still closed
+		check(t, err)
+		checkAccounts(t, c.Dir, 10, "written")
+		checkWhole(t, c)
 	}
-	t.Run("fences", func(t *testing.T) { checkFences(t, startNode0(t, filepath.Join(dir, "fences"))) })
-}
-
-// startNode0 starts only the node with group 0, so that the interrupted work cannot go on yet.
-func startNode0(t *testing.T, dir string) *operated {
-	nodes, _ := attachDirAtOwnPorts(t, dir)
-	nodes.Start(0, testcluster.Tagma(t))
-	return operate(t, nodes)
-}
-
-// checkStagedRestore requires that the table, which has a shard on each node, ends up wholly restored.
-// A decided restore must end as decided. An undecided one has timed out unless the clock is close to the
-// fixture's. The table must then be wholly unchanged, until the operator repeats the command.
-func checkStagedRestore(t *testing.T, c *operated, phase directory.RestorePhase, backup string) {
-	r := c.await("the restore", func(s *directory.Snapshot) bool { return s.Restore != nil }).Restore
-	timedOut := r.Phase == directory.RestoreCancelled && r.Reason == "it timed out while "+phase.String()
-	if r.Phase != phase && !timedOut {
-		t.Fatalf("want a restore that is %s, got %+v", phase, r)
-	}
-	c.Start(1, c.tagma)
-	r = c.await("the end of the restore", func(s *directory.Snapshot) bool {
-		return noneBusy(s) && (!s.Restore.Running() || s.Restore.Phase == directory.RestoreUploading)
-	}).Restore
-	t.Logf("the restore is %s %s", r.Phase, r.Reason)
-	decided := phase == directory.RestoreSwitching || phase == directory.RestoreFinished
-	if (decided && r.Phase != directory.RestoreFinished) || (phase == directory.RestoreCancelled && r.Phase != phase) {
-		t.Fatalf("a restore that was %s has ended as %+v", phase, r)
-	}
-	if r.Phase != directory.RestoreFinished {
-		checkAccounts(t, c.Dir, 20, "changed")
-		c.run("restore", backup, "--table", "bank", "--yes")
-	}
-	checkAccounts(t, c.Dir, 10, "saved")
-	_, _, err := openBank(t, c.Dir).Txn(t.Context(), kv.Txn{Then: putAccounts(10, "written")}) // no shard is still closed
-	check(t, err)
-	checkAccounts(t, c.Dir, 10, "written")
-	checkWhole(t, c)
 }
 
 const accountCount = 30
@@ -84,12 +54,9 @@ func checkAccounts(t *testing.T, dir string, first int, value string) {
 	equal(t, got, want...)
 }
 
-// checkFences requires that the coordinator keeps its lock until it hears from the fenced participant,
-// and that neither transaction then has any effect.
-func checkFences(t *testing.T, c *operated) {
-	s := c.await("the directory", func(*directory.Snapshot) bool { return true })
-	c.awaitLocksIn([]*directory.Group{s.Owner([]byte("left"))}, "left waits for right")
-	c.Start(1, c.tagma)
+// checkFences requires that neither transaction has any effect, and that their keys can be written.
+func checkFences(c *operated) {
+	t := c.t
 	c.awaitLocks()
 	for _, keyspace := range []string{"left", "right"} {
 		equal(t, allPairs(t, c.Dir, keyspace), "key=before")
@@ -102,11 +69,10 @@ func checkFences(t *testing.T, c *operated) {
 	checkWhole(t, c)
 }
 
-// checkWhole compares every row with its group's certified state root, by way of a backup. It then stops both nodes.
+// checkWhole compares every row with its group's certified state root, by way of a backup.
 func checkWhole(t *testing.T, c *operated) {
 	backup := filepath.Join(t.TempDir(), "backup")
 	c.run("backup", backup)
 	output(t, "", c.tagma, "verify", backup)
 	c.requireNoEvidence()
-	c.Stop(0, 1)
 }

@@ -1,13 +1,17 @@
 package compat
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node"
 )
 
 // The release's counter stands for its users' machines. Built with that release, it writes data.
@@ -51,4 +55,42 @@ func releasedCounterOnThisLibrary(t *testing.T) (program string) {
 	build(t, root, "-overlay", overlay, "-o", program, example)
 	testcluster.NewCLI(t, "go").In(root).Output("test", "-trimpath", "-vet=off", "-overlay", overlay, example)
 	return program
+}
+
+// counter is the machine of the fixture Counter.
+type counter struct{}
+
+func (counter) MachineName() string { return "counter" }
+
+func (counter) Execute(rows machine.Rows, call machine.Call) []byte {
+	sum := make([]byte, 8)
+	if value, ok := rows.Get([]byte("sum")); ok {
+		copy(sum, value)
+	}
+	if len(call.Op) == 8 {
+		binary.BigEndian.PutUint64(sum, binary.BigEndian.Uint64(sum)+binary.BigEndian.Uint64(call.Op))
+		rows.Set([]byte("sum"), sum)
+	}
+	return sum
+}
+
+// checkCounter migrates as a program with its own command line does. The additions are only in the WAL.
+func checkCounter(t *testing.T, nodes *testcluster.Processes) {
+	to := node.NewCluster{Dir: filepath.Join(nodes.Dir, "migrated"), Operator: filepath.Join(nodes.Dir, "operator"), Migrate: true}
+	must(node.Recover(counter{}, nodeDirs(nodes.Dir), to))
+	replaceNodeDirs(t, nodes.Dir, to.Dir)
+	sum := must(serve(t, nodes, counter{}).Do(t.Context(), binary.BigEndian.AppendUint64(nil, 1)))
+	if got := binary.BigEndian.Uint64(sum); got != 43 {
+		t.Errorf("the sum is %d, want 43", got)
+	}
+}
+
+// serve runs the only node of a cluster in this process, and connects to it.
+func serve(t *testing.T, nodes *testcluster.Processes, m machine.Machine) *client.Client {
+	n := must(node.Start(node.Options{Dir: nodes.NodeDir(0), Machine: m}))
+	t.Cleanup(func() {
+		n.Stop()
+		check(t, n.Wait())
+	})
+	return connect(t, nodes.Dir, "")
 }

@@ -6,25 +6,13 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TestProtocol5Fixtures opens what a build from shortly before v0.5 wrote.
-func TestProtocol5Fixtures(t *testing.T) {
-	t.Parallel()
-	for _, f := range []Fixture{Protocol5Clean, Protocol5Killed} {
-		t.Run(string(f), func(t *testing.T) {
-			testenv.FullTier(t)
-			c := startUnfinished(t, f)
-			checkSingleNodeContents(t, c.Dir)
-			checkSingleUseLogins(t, c)
-			checkAllowance(t, c)
-			c.requireNoEvidence()
-		})
-	}
-	t.Run("parity", func(t *testing.T) { checkParity(t, Protocol5Killed, 16<<10) })
-	t.Run("encrypted series", func(t *testing.T) { checkEncryptedSeries(t, Protocol5Clean) })
+func checkProtocol5(c *operated) {
+	checkSingleUseLogins(c.t, c)
+	checkAllowance(c.t, c)
+	checkSingleNode(c)
 }
 
 // checkSingleUseLogins checks the stored login, its period, and the row of the challenge that was left open.
@@ -32,8 +20,8 @@ func TestProtocol5Fixtures(t *testing.T) {
 func checkSingleUseLogins(t *testing.T, c *operated) {
 	s, err := c.conn.Directory(t.Context())
 	check(t, err)
-	if s.Protocol() != 5 || !s.Policy.Logins.SingleUseOnly {
-		t.Errorf("the fixture has protocol %d and the policy %+v", s.Protocol(), s.Policy.PolicyExtension)
+	if !s.Policy.Logins.SingleUseOnly {
+		t.Errorf("the fixture has the policy %+v", s.Policy.PolicyExtension)
 	}
 	vault, read := connect(t, c.Dir, "vault"), kv.Range{Interval: everything}
 	salt := func(file string) [16]byte { return [16]byte(must(os.ReadFile(filepath.Join(c.Dir, file)))) }

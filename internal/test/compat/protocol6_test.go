@@ -1,61 +1,68 @@
 package compat
 
 import (
+	"bytes"
+	"io/fs"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
-	"time"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/examples/queue"
-	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
 
-// TestConvictedFixture opens a conviction with its proof, client keys that were added together, and a checked series.
-func TestConvictedFixture(t *testing.T) {
-	testenv.FullTier(t)
-	t.Parallel()
-	c := startUnfinished(t, Convicted)
+// checkConvicted checks a conviction with its proof, client keys that were added together, and a checked series.
+func checkConvicted(c *operated) {
+	t := c.t
 	equal(t, pairs(t, connect(t, c.Dir, "default"), kv.Range{Interval: kv.Prefix([]byte("last"))}), "last=acknowledged")
 	s := must(c.conn.Directory(t.Context()))
-	if x := s.StandingConvictions(2); s.Protocol() != 6 || len(x) == 0 || x[0].Charge != message.ChargeEquivocation || planner.RemovalsOf(s, 0).State(x[0]) != directory.RemovalNoSpare {
-		t.Errorf("the fixture has protocol %d and the convictions %+v", s.Protocol(), s.Convictions())
+	if x := s.Convictions(); len(x) != 1 || x[0].Address != s.Node(2).Address || x[0].Charge != message.ChargeEquivocation {
+		t.Errorf("the cluster has the convictions %+v", s.Convictions())
 	}
 
 	host := filepath.Join(c.Dir, "hosts", "web-1")
 	equal(t, allPairs(t, host, "config"), "motd=two")
 
-	c.run("evidence", "export", filepath.Join(c.Dir, "export-again"))
-	for _, export := range []string{"export", "export-again"} {
-		items := must(filepath.Glob(filepath.Join(c.Dir, export, "*.evidence")))
-		output(t, c.Dir, c.tagma, append([]string{"evidence", "verify", "--dir", export}, items...)...)
-	}
-
-	c.run("backup", filepath.Join(c.Dir, "series"), "--incremental", "--cache-dir", t.TempDir())
+	checkEvidence(c, Convicted)
+	c.continueSeries("series", 2)
 	output(t, c.Dir, c.tagma, "backup", "ls", "series", "--check")
-	listSeries(t, c.Dir, "series", 3)
 }
 
-// TestQueueServiceFixture continues a service whose machine version was raised.
-func TestQueueServiceFixture(t *testing.T) {
-	testenv.FullTier(t)
-	t.Parallel()
-	nodes, _ := attachAtOwnPorts(t, QueueService)
+// checkEvidence requires that node 2 is still reported as lying, and that each node has kept its evidence and accusations
+// unchanged. Those of a node, and the fixture's export, must still verify.
+func checkEvidence(c *operated, f Fixture) {
+	t, stored := c.t, Unpack(c.t, f)
+	awaitVerdicts(t, c.tagma, c.Dir, "[{ok} {ok} {lying} {ok}]")
+	archiveOf := func(node string) string {
+		return files.PredecessorDir(filepath.Join(c.Dir, node), genesisOf(stored).ID())
+	}
+	for _, kind := range []string{"evidence", "accusations"} {
+		for _, path := range must(fs.Glob(os.DirFS(stored), "node-*/"+kind+"/*")) {
+			node, name, _ := strings.Cut(path, "/")
+			kept, err := os.ReadFile(filepath.Join(archiveOf(node), name))
+			if err != nil || !bytes.Equal(kept, must(os.ReadFile(filepath.Join(stored, path)))) {
+				t.Errorf("%s is lost or changed (%v)", path, err)
+			}
+		}
+	}
+	for dir, items := range map[string]string{filepath.Join(c.Dir, "export"): "*.evidence", archiveOf("node-0"): "evidence/*"} {
+		output(t, "", c.tagma, append([]string{"evidence", "verify", "--dir", dir}, must(filepath.Glob(filepath.Join(dir, items)))...)...)
+	}
+}
+
+// checkQueue migrates and continues a service whose machine version was raised.
+func checkQueue(t *testing.T, nodes *testcluster.Processes) {
+	migrate(t, testcluster.Program(t, "examples/queue/cmd/queue"), nodes)
 	if n, err := node.Start(node.Options{Dir: nodes.NodeDir(0), Machine: queue.FirstRelease()}); err == nil {
 		n.Stop()
 		t.Fatalf("a release without machine version 2 has opened the data (%v)", n.Wait())
 	}
-	n := must(node.Start(node.Options{Dir: nodes.NodeDir(0), Machine: queue.New()}))
-	t.Cleanup(func() {
-		n.Stop()
-		check(t, n.Wait())
-	})
-	c := testcluster.Connect(t, client.Options{Dir: nodes.Dir, Timeout: 2 * time.Minute})
+	c := serve(t, nodes, queue.New())
 	for _, payload := range []string{"first", "second"} {
 		job := must(queue.Claim.Call(t.Context(), c, queue.ClaimRequest{Seconds: 3600}))
 		equal(t, []string{job.Payload}, payload)

@@ -2,57 +2,31 @@ package compat
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
-	"testing"
-
-	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-func TestProtocol7Fixture(t *testing.T) {
-	testenv.FullTier(t)
-	t.Parallel()
-	t.Run("state", func(t *testing.T) {
-		nodes, saved := attachAtOwnPorts(t, Protocol7)
-		for id := range 2 { // each dials itself in place of the other, so the transaction stays open
-			nodes.Start(id, testcluster.Tagma(t), "--address", fmt.Sprintf("%d=%s", 1-id, saved.Nodes[id].Address))
-		}
-		for _, keyspace := range []string{"part0", "part39"} {
-			testcluster.Await(t, func() error {
-				get := testcluster.NewCLI(t, testcluster.Tagma(t)).Run("get", "transfer", "--keyspace", keyspace, "--dir", nodes.Dir, "--timeout", "1s")
-				return get.Check(1, "waiting for a transaction's lock")
-			})
-		}
-	})
-	t.Run("finishes", func(t *testing.T) {
-		c := startUnfinished(t, Protocol7)
-		c.awaitLocks()
-		for i := range 40 {
-			equal(t, allPairs(t, c.Dir, fmt.Sprint("part", i)), fmt.Sprint("transfer=", i))
-		}
-		equal(t, allPairs(t, c.Dir, "leases"), "leased=kept")
-		checkOrders(c.dynamoGateway(c.tagma, "client"))
+func checkProtocol7(c *operated) {
+	c.awaitLocks()
+	for i := range 40 {
+		equal(c.t, allPairs(c.t, c.Dir, fmt.Sprint("part", i)), fmt.Sprint("transfer=", i))
+	}
+	equal(c.t, allPairs(c.t, c.Dir, "leases"), "leased=kept")
+	checkOrders(c.dynamoGateway(c.tagma, "client"))
+	renameCache(c.t, c.Dir, "series")
+	output(c.t, "", c.tagma, "verify", c.continueSeries("series", 2))
+	c.requireNoEvidence()
+}
 
-		series, cache := filepath.Join(c.Dir, "series"), filepath.Join(c.Dir, "cache")
-		renameCache(t, cache, series)
-		r := testcluster.NewCLI(t, c.tagma).Run("backup", series, "--incremental", "--cache-dir", cache, "--dir", c.Dir, "--timeout", "1m")
-		check(t, r.Err())
-		if strings.Contains(r.Text(), "warning") {
-			t.Errorf("the backup has not used its cache: %s", r)
-		}
-		listSeries(t, c.Dir, "series", 3)
-		c.requireNoEvidence()
-	})
-	t.Run("backup", func(t *testing.T) {
-		dir := Unpack(t, Protocol7)
-		c := restoreOnOneNode(t, dir, listSeries(t, dir, "series", 2)[1])
-		equal(t, allPairs(t, c.Dir, "default"), "motd=two")
-		equal(t, allPairs(t, c.Dir, "leases"), "leased=kept")
-		gateway := operate(t, c).dynamoGateway(testcluster.Tagma(t), "client")
-		gateway.enableTTL("orders")
-		checkOrders(gateway)
-	})
+func checkProtocol7Backup(c restoredBackup) {
+	checkMessage(c, "default")
+	equal(c.t, allPairs(c.t, c.Dir, "leases"), "leased=kept")
+	checkRestoredOrdersTable(c)
+}
+
+func checkRestoredOrdersTable(c restoredBackup) {
+	gateway := c.dynamoGateway(c.tagma, "client")
+	gateway.enableTTL("orders")
+	checkOrders(gateway)
 }
 
 // enableTTL follows a restore, and fails unless that has turned off the TTL of some tables.

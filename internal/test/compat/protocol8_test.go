@@ -13,28 +13,22 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/shard"
-	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
-func TestProtocol8Fixture(t *testing.T) {
-	testenv.FullTier(t)
-	t.Parallel()
-	t.Run("node", func(t *testing.T) {
-		c := startUnfinished(t, Protocol8)
-		checkTimes(t, c.Dir)
-		gateway := c.dynamoGateway(c.tagma, "client")
-		checkStoredStream(gateway, c.Dir)
-		checkProtocol8Contents(c, gateway)
-		equal(t, ask[kv.AccessReply](t, connect(t, c.Dir, "vault").As(kv.Root), kv.Access{Do: kv.LoginList}).Names, kv.Root)
-		c.requireNoEvidence()
-	})
-	t.Run("backup", func(t *testing.T) {
-		c := operate(t, restoreOnOneNode(t, Unpack(t, Protocol8), "backup"))
-		gateway := c.dynamoGateway(c.tagma, "client")
-		gateway.enableTTL("orders")
-		checkProtocol8Contents(c, gateway)
-	})
+func checkProtocol8(c *operated) {
+	checkTimes(c.t, c.Dir)
+	gateway := c.dynamoGateway(c.tagma, "client")
+	checkStoredStream(gateway, c.Dir)
+	checkProtocol8Contents(c, gateway)
+	equal(c.t, ask[kv.AccessReply](c.t, connect(c.t, c.Dir, "vault").As(kv.Root), kv.Access{Do: kv.LoginList}).Names, kv.Root)
+	c.requireNoEvidence()
+}
+
+func checkProtocol8Backup(c restoredBackup) {
+	gateway := c.dynamoGateway(c.tagma, "client")
+	gateway.enableTTL("orders")
+	checkProtocol8Contents(c.operated, gateway)
 }
 
 // savedText returns a file of a fixture without its final newline.

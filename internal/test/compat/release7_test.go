@@ -12,32 +12,22 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TestDynamoDBFixture opens what scripts/fixtures.sh wrote with v0.7.
-func TestDynamoDBFixture(t *testing.T) {
-	testenv.FullTier(t)
-	t.Parallel()
-	t.Run("nodes", func(t *testing.T) {
-		c := startUnfinished(t, DynamoDB)
-		checkTables(t, c, c.Dir)
-	})
-	t.Run("upgraded", func(t *testing.T) {
-		c := startUnfinished(t, DynamoDB)
-		c.enableNewestProtocol()
-		checkTables(t, c, c.Dir)
-	})
-	t.Run("backup", func(t *testing.T) {
-		dir := Unpack(t, DynamoDB)
-		checkTables(t, operate(t, restoreOnOneNode(t, dir, listSeries(t, dir, "series", 2)[1])), dir, "orders", "sessions")
-	})
+// checkDynamoDBBackup is for a series whose first backup has only the table "orders".
+func checkDynamoDBBackup(c restoredBackup) {
+	if c.number == 1 {
+		checkRestoredOrdersTable(c)
+	} else {
+		checkTables(c.operated, c.fixtureDir, "orders", "sessions")
+	}
 }
 
 // checkTables requires that a gateway of this build serves the tables of the fixture that is unpacked in fixture.
 // A restore has turned off the TTL of the tables in withoutTTL.
-func checkTables(t *testing.T, c *operated, fixture string, withoutTTL ...string) {
+func checkTables(c *operated, fixture string, withoutTTL ...string) {
+	t := c.t
 	c.run("status", "--wait")
 	now, err := connect(t, c.Dir, "default").Now(t.Context())
 	check(t, err)

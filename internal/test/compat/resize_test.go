@@ -26,13 +26,6 @@ func operate(t *testing.T, c *testcluster.Processes) *operated {
 	return &operated{c, t, testcluster.Tagma(t), testcluster.Admin(t, client.Options{Dir: c.Dir})}
 }
 
-func upgraded(t *testing.T, f Fixture) *operated {
-	c := StartFixture(t, f, testcluster.Tagma(t))
-	awaitVerdicts(t, testcluster.Tagma(t), c.Dir, allOK)
-	output(t, "", testcluster.Tagma(t), "upgrade", "--yes", "--dir", c.Dir, "--timeout", "1m")
-	return operate(t, c)
-}
-
 func (c *operated) run(args ...string) string {
 	c.t.Helper()
 	return output(c.t, "", c.tagma, append(args, "--dir", c.Dir, "--timeout", "1m")...)
@@ -80,7 +73,7 @@ func (c *operated) resize(size int, step func(seats []int), flags ...string) {
 func TestResizeWithALiar(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
-	c := upgraded(t, Demo)
+	c := migrated(t, Demo)
 	c.Stop(2)
 	c.Start(2, c.tagma, "--byzantine", "lie")
 	load := startCounters(t, c.Dir, 2, 3)
@@ -99,7 +92,7 @@ func TestResizeWithALiar(t *testing.T) {
 func TestResizeWithKills(t *testing.T) {
 	testenv.LongTier(t)
 	t.Parallel()
-	c := upgraded(t, Killed)
+	c := migrated(t, Killed)
 	load := startCounters(t, c.Dir, 2, 3)
 	restart := func(id int) { c.Kill(id); c.Start(id, c.tagma) }
 	c.add(4, 6)

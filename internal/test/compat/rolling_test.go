@@ -147,27 +147,6 @@ func checkWithBothTools(t *testing.T, c, released *operated) {
 	}
 }
 
-// TestUpgradeOfAFixture starts the upgrade while the fixture's move is under way. It then upgrades the table.
-func TestUpgradeOfAFixture(t *testing.T) {
-	c, move := startGroups(t, GroupsClean)
-	c.awaitHealth(2)
-	c.upgrade()
-	checkFixture(t, c, move, client.NewestProtocol())
-	t.Run("table", func(t *testing.T) { checkTableUpgrade(t, operate(t, c.Processes)) })
-}
-
-// TestUpgradeOfUnfinishedWork enables the newest protocol before the fixture's restore and series go on.
-func TestUpgradeOfUnfinishedWork(t *testing.T) {
-	c := startUnfinished(t, UnfinishedKilled)
-	awaitVersion(c, 3)
-	if advice := c.run("upgrade"); !strings.Contains(advice, "scheduled backups") {
-		t.Errorf("the command does not name the tool to replace first:\n%s", advice)
-	}
-	c.run("upgrade", "--yes")
-	awaitVersion(c, client.NewestProtocol())
-	checkFinishes(t, c)
-}
-
 // startTransactions writes each key to a table and to the keyspace "journal" in one transaction.
 // verify stops that, and requires every key in both.
 func startTransactions(t *testing.T, tagma, dir string) (verify func()) {

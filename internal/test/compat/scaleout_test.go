@@ -62,7 +62,7 @@ func (c *operated) growAndDrain(load *counters) {
 }
 
 func TestScaleOutFromTheRelease(t *testing.T) {
-	c := upgraded(t, Clean)
+	c := migrated(t, Clean)
 	load := startCounters(t, c.Dir, 200, 8)
 	c.run("config", "set", "rebalance", "on")
 	c.run("config", "set", "probe-interval", "1s")

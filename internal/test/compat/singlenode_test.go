@@ -14,14 +14,27 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-// TestSingleNodeFixture opens what scripts/fixtures.sh wrote with v0.4.
-func TestSingleNodeFixture(t *testing.T) {
-	t.Parallel()
-	t.Run("parity", func(t *testing.T) { checkParity(t, SingleNode, 4096) })
-	t.Run("audit log", func(t *testing.T) { checkAuditLog(t, 0) })
-	t.Run("audit log without its last lines", func(t *testing.T) { checkAuditLog(t, 4) })
-	t.Run("encrypted series", func(t *testing.T) { checkEncryptedSeries(t, SingleNode) })
+// checkSingleNode also adds a backup to the encrypted series, beside the release's cache, and continues the audit log.
+func checkSingleNode(c *operated) {
+	t := c.t
+	checkSingleNodeContents(t, c.Dir)
+	renameCache(t, c.Dir, "encrypted")
+	added := c.continueSeries("encrypted", 3, "--encrypt-to", BackupRecipient)
+	checkSingleNodeContents(t, restoreOnOneNode(t, c.Dir, added).Dir)
+	c.requireNoEvidence()
+
+	path := filepath.Join(c.Dir, "audit.log")
+	released := string(must(os.ReadFile(path)))
+	c.Stop(0)
+	c.Start(0, c.tagma, "--audit-log", path)
+	c.run("put", "continued", "yes")
+	c.Stop(0)
+	if added, kept := strings.CutPrefix(string(must(os.ReadFile(path))), released); !kept || !strings.Contains(added, `"key":"continued"`) {
+		t.Errorf("want the release's lines and the new put in the audit log, got\n%s", added)
+	}
 }
+
+func checkSingleNodeBackup(c restoredBackup) { checkBackedUpContents(c.t, c.Dir, c.number) }
 
 func checkSingleNodeContents(t *testing.T, dir string) {
 	equal(t, allPairs(t, dir, "recent"), "last=acknowledged", "leased=kept", "parity=only the WAL has this value")
@@ -31,17 +44,21 @@ func checkSingleNodeContents(t *testing.T, dir string) {
 // checkBackedUpContents checks what the fixture held at one of its three backups.
 func checkBackedUpContents(t *testing.T, dir string, backup int) {
 	equal(t, allPairs(t, dir, "default"), fmt.Sprintf("only/%d=here", backup))
-	var orders []string
-	for i := 100; i < 400; i++ {
-		orders = append(orders, fmt.Sprintf("orders/%d=order %d", i, i))
-	}
-	equal(t, allPairs(t, dir, "shop"), orders...)
+	equal(t, allPairs(t, dir, "shop"), storedOrders()...)
 }
 
-// checkParity zeroes the block or page of the WAL that has an acknowledged write. The node has no peer,
+// TestMigrationRepairsTheWAL zeroes the block or page of the WAL that has an acknowledged write. The node has no peer,
 // so only the release's parity record can restore it.
+func TestMigrationRepairsTheWAL(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	for f, lostBytes := range map[Fixture]int{SingleNode: 4096, Protocol5Killed: 16 << 10} {
+		t.Run(string(f), func(t *testing.T) { checkParity(t, f, lostBytes) })
+	}
+}
+
 func checkParity(t *testing.T, f Fixture, lostBytes int) {
-	c, _ := attachAtOwnPorts(t, f)
+	c := attachAtOwnPorts(t, Unpack(t, f))
 	segments := must(filepath.Glob(filepath.Join(c.NodeDir(0), "log", "*.segment")))
 	if len(segments) != 1 {
 		t.Fatalf("want one segment, got %q", segments)
@@ -53,24 +70,40 @@ func checkParity(t *testing.T, f Fixture, lostBytes int) {
 	}
 	clear(wal[at-at%lostBytes:][:lostBytes])
 	check(t, os.WriteFile(segments[0], wal, 0o600))
-	c.Start(0, testcluster.Tagma(t))
-	checkSingleNodeContents(t, c.Dir)
-	c.Stop(0)
-	if log := c.Node(0).Log(); !strings.Contains(log, "repaired corruption in the WAL") {
-		t.Errorf("the node reports no repair:\n%s", log)
+	migrate(t, testcluster.Tagma(t), c)
+	checkSingleNodeContents(t, startAll(t, c).Dir)
+}
+
+// TestAuditLogOfTheRelease has this build continue the release's audit log, after a crash has lost some lines. It must
+// write those again from the WAL byte for byte, because operators compare the logs of different builds.
+func TestAuditLogOfTheRelease(t *testing.T) {
+	released := NewestRelease.Binary(t)
+	t.Parallel()
+	for _, lost := range []int{0, 4} {
+		t.Run(fmt.Sprint(lost, " lines lost"), func(t *testing.T) { checkAuditLog(t, crashWithAuditLog(t, released), lost) })
 	}
 }
 
-// checkAuditLog has this build continue the release's audit log, after a crash has lost some lines. It must
-// write those again from the WAL byte for byte, because operators compare the logs of different builds.
-func checkAuditLog(t *testing.T, lost int) {
-	c, _ := attachAtOwnPorts(t, SingleNode)
+// crashWithAuditLog returns a killed node that has logged several kinds of operations to audit.log.
+func crashWithAuditLog(t *testing.T, tagma string) *testcluster.Processes {
+	c := testcluster.NewCLI(t, tagma).Init(filepath.Join(t.TempDir(), "cluster"), 1)
+	path, cli := filepath.Join(c.Dir, "audit.log"), testcluster.NewCLI(t, tagma, "TAGMA_DIR="+c.Dir, "TAGMA_TIMEOUT=1m")
+	c.Start(0, tagma, "--audit-log", path)
+	cli.Stdin("\nput a 1\ndel b\n\n").Output("txn")
+	cli.Output("put", "leased", "kept", "--lease", strings.Fields(cli.Output("lease", "grant", "9000000000"))[1])
+	cli.Output("del", "missing", "--prefix")
+	cli.Output("put", "last", "acknowledged")
+	testcluster.Until(t, "the last write is logged", func() bool { return bytes.Contains(must(os.ReadFile(path)), []byte(`"key":"last"`)) })
+	c.Kill(0)
+	return c
+}
+
+func checkAuditLog(t *testing.T, c *testcluster.Processes, lost int) {
 	path := filepath.Join(c.Dir, "audit.log")
 	released := slices.Collect(strings.Lines(string(must(os.ReadFile(path)))))
 	kept := strings.Join(released[:len(released)-lost], "")
 	check(t, os.WriteFile(path, []byte(kept), 0o600))
 	c.Start(0, testcluster.Tagma(t), "--audit-log", path)
-	checkSingleNodeContents(t, c.Dir)
 	operate(t, c).run("put", "continued", "yes")
 	c.Stop(0)
 
@@ -93,28 +126,7 @@ func checkAuditLog(t *testing.T, lost int) {
 }
 
 // renameCache is needed because a series' cache is named after its absolute path, which unpacking has changed.
-func renameCache(t *testing.T, cache, series string) {
-	id := sha256.Sum256([]byte(series))
+func renameCache(t *testing.T, dir, series string) {
+	cache, id := filepath.Join(dir, "cache"), sha256.Sum256([]byte(filepath.Join(dir, series)))
 	check(t, os.Rename(must(filepath.Glob(filepath.Join(cache, "backup-*")))[0], filepath.Join(cache, fmt.Sprintf("backup-%x", id[:8]))))
-}
-
-// checkEncryptedSeries adds a backup to the series with the release's cache, and restores all four.
-func checkEncryptedSeries(t *testing.T, f Fixture) {
-	testenv.FullTier(t)
-	c, _ := attachAtOwnPorts(t, f)
-	c.Start(0, testcluster.Tagma(t))
-	checkSingleNodeContents(t, c.Dir)
-	series, cache := filepath.Join(c.Dir, "encrypted"), filepath.Join(c.Dir, "cache")
-	renameCache(t, cache, series)
-	operate(t, c).run("backup", series, "--incremental", "--encrypt-to", BackupRecipient, "--cache-dir", cache)
-	c.Stop(0)
-	for i, backup := range listSeries(t, c.Dir, "encrypted", 4) {
-		restored := restoreOnOneNode(t, c.Dir, backup, "--identity", "identity")
-		if i < 3 {
-			checkBackedUpContents(t, restored.Dir, i+1)
-		} else {
-			checkSingleNodeContents(t, restored.Dir)
-		}
-		restored.Stop(0)
-	}
 }

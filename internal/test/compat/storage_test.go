@@ -3,26 +3,18 @@ package compat
 import (
 	"bytes"
 	"errors"
-	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/node"
 )
 
 func must[T any](value T, err error) T {
@@ -100,31 +92,5 @@ func TestFixturesMigrateWithACrashAtEveryStep(t *testing.T) {
 			}
 		}
 		t.Logf("%s: %d steps", f, step)
-	}
-}
-
-// tightDisk has enough free space for a node to start, but not to migrate.
-type tightDisk struct{ storage.FS }
-
-func (tightDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
-	return vfs.DiskUsage{AvailBytes: 64 << 20, TotalBytes: 1 << 30}, nil
-}
-
-func TestMigrationChecksSpaceAndReportsProgress(t *testing.T) {
-	var log bytes.Buffer
-	o := node.Options{Dir: filepath.Join(Unpack(t, Clean), "node-0"), FS: tightDisk{storage.Disk()}, Addresses: map[int]string{},
-		Memory: 128 << 20, Log: slog.New(slog.NewTextHandler(&log, nil))}
-	for id := range 4 {
-		o.Addresses[id] = testport.Address(t)
-	}
-	if _, err := node.Start(o); !strings.Contains(fmt.Sprint(err), "64 MiB are free") || must(files.ReadFormat(o.Dir)).Layout != files.FirstLayout {
-		t.Fatalf("want a refusal that keeps the format, got %v", err)
-	}
-	o.FS = nil
-	n := must(node.Start(o))
-	n.Stop()
-	check(t, n.Wait())
-	if !strings.Contains(log.String(), "percent=100") {
-		t.Errorf("no progress in the log:\n%s", &log)
 	}
 }

@@ -15,10 +15,11 @@ import (
 
 const tableProgram = "internal/test/compat/testdata/tableprogram"
 
-// checkTableUpgrade checks the fixture's table, cursor and receipt, and a program built with each client:
+// TestUpgradeOfAFixedTable checks a fixture's table, cursor and receipt, and a program built with each client:
 // before `table upgrade`, after it, and after the shards have split.
-func checkTableUpgrade(t *testing.T, c *operated) {
+func TestUpgradeOfAFixedTable(t *testing.T) {
 	released, rebuilt := NewestRelease.Program(t, tableProgram), testcluster.Program(t, tableProgram)
+	c := migrated(t, GroupsClean)
 	cursor, err := os.ReadFile(filepath.Join(c.Dir, "cursor"))
 	check(t, err)
 	args := []string{c.Dir, strings.TrimSpace(string(cursor))}
@@ -31,7 +32,7 @@ func checkTableUpgrade(t *testing.T, c *operated) {
 		check(t, err)
 		checkGroupContents(t, c.Dir, "")
 		checkCursor(t, c.Dir)
-		checkReceipt(t, c.Dir)
+		storedAs(GroupsClean).verifyReceipt(t, c.Dir, "client")
 		output(t, c.Dir, c.tagma, "receipt", "verify", receipt, "--genesis", "client/genesis.json")
 		for _, program := range programs {
 			equal(t, strings.Split(output(t, "", program, args...), "\n"), "resumed at note/2", "40 users in 4 shards", "true book book true", "false", "")

@@ -34,8 +34,9 @@ func TestBuildWithOtherRootsIsRefused(t *testing.T) {
 	output(t, source, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-overlay", overlay, "-o", other, "./cmd/tagma")
 
 	const want = "another version of Tagma: this build computes different state roots for protocol version "
-	refusedUntouched(t, want+"1", other, filepath.Join(Unpack(t, Clean), "node-0"))
-	refusedUntouched(t, want+"1", other, filepath.Join(Unpack(t, GroupsClean), "node-0")) // the first that differs
+	refusedUntouched(t, want+"1", other, filepath.Join(Unpack(t, Protocol8), "node-0")) // the first that differs
+	old := Unpack(t, SingleNode)
+	commandFails(t, want+"1", other, "migrate", "--from", filepath.Join(old, "node-0"), "--operator", filepath.Join(old, "operator"), "--dir", filepath.Join(work, "new"))
 
 	// The correct build, too, must stay out of a cluster that the other one founded.
 	theirs := testcluster.NewCLI(t, other).Init(filepath.Join(work, "theirs"), 1)
@@ -48,24 +49,28 @@ func commandFails(t *testing.T, want, tagma string, args ...string) {
 	check(t, testcluster.NewCLI(t, tagma).Run(args...).Check(1, want))
 }
 
-func refusedUntouched(t *testing.T, want, tagma, dir string) {
+// refusedUntouched requires that a node does not start and changes nothing. It returns what the node prints.
+func refusedUntouched(t *testing.T, want, tagma, dir string) string {
 	t.Helper()
 	before := fileDigests(t, dir)
-	commandFails(t, want, tagma, "start", dir)
+	refusal := testcluster.NewCLI(t, tagma).Expect(1, want, "start", dir)
 	if after := fileDigests(t, dir); !maps.Equal(before, after) {
 		t.Fatalf("%s changed from\n%x\nto\n%x", dir, before, after)
 	}
+	return refusal
 }
 
-func fileDigests(t *testing.T, dir string) map[string][sha256.Size]byte {
+func fileDigests(t *testing.T, dirs ...string) map[string][sha256.Size]byte {
 	digests := map[string][sha256.Size]byte{}
-	check(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		var content []byte
-		if err == nil && !entry.IsDir() {
-			content, err = os.ReadFile(path)
-		}
-		digests[path] = sha256.Sum256(content)
-		return err
-	}))
+	for _, dir := range dirs {
+		check(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+			var content []byte
+			if err == nil && !entry.IsDir() {
+				content, err = os.ReadFile(path)
+			}
+			digests[path] = sha256.Sum256(content)
+			return err
+		}))
+	}
 	return digests
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 
-	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
@@ -42,6 +41,21 @@ func (o *observer) first(line string) {
 	p := o.cli().Start(inJSON(line)...)
 	o.fields(line, []byte(p.Stdout.Next()))
 	_ = p.Stop(os.Interrupt) // it may have ended by itself
+}
+
+// fill writes the keys, the lease and the users that the other observations read. It observes nothing.
+func (o *observer) fill() {
+	o.awaitHealth()
+	run := func(cli testcluster.CLI, lines ...string) {
+		for _, line := range lines {
+			cli.Output(strings.Fields(line)...)
+		}
+	}
+	lease := strings.Fields(o.cli().Output("lease", "grant", "9000000000"))[1]
+	run(o.cli(), "put greeting one", "put greeting two", "put greeting three", "put deleted soon", "del deleted", "compaction 3", "put leased kept --lease "+lease)
+	run(o.cli().Stdin("\x00\xff\n\x80"), "put binary")
+	run(o.cli().Stdin("\nput pair/a 1\nput pair/b 2\n\n"), "txn", "put last acknowledged")
+	run(o.cli().Env("TAGMA_KEYSPACE=shop").Stdin("root-password\n"), "user add root", "role add root", "user grant-role root root", "auth enable", "user login root")
 }
 
 // awaitSignedEvidence writes until a liar is caught, and returns the ID of the evidence.
@@ -102,13 +116,9 @@ func (o *observer) operatorCommands() {
 	o.each("node ls", "node replace 2")
 }
 
+// offlineCommands expects all nodes to be down.
 func (o *observer) offlineCommands() {
-	o.dir = compat.Unpack(o.t, compat.Clean)
 	o.each("version", "config explain", "config check .", "init --dir new --nodes 4", "backup node-0 saved", "verify saved",
 		"restore saved --dir restored", "sim --runs 1 --nodes 4 --tier model --messages 500")
-	var flags []string
-	if strings.Contains(o.cli().Run("recover", "quorum", "--help").Stdout, "--rehearsal") {
-		flags = []string{"--rehearsal"} // the fixture's addresses are not this test's to probe
-	}
-	o.run("", "recover quorum --from node-0 --from node-1 --operator operator --dir recovered --yes", flags...)
+	o.run("", "recover quorum --from node-0 --from node-1 --operator operator --dir recovered --yes", "--rehearsal")
 }

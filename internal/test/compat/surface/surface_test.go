@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -30,7 +31,7 @@ func TestReleasedSurface(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
 	tagma := testcluster.Tagma(t)
-	t.Run("protocol1", func(t *testing.T) { observeFixture(t, tagma) })
+	t.Run("protocol1", func(t *testing.T) { observeBasics(t, tagma) })
 	t.Run("groups", func(t *testing.T) { observeGroups(t, tagma) })
 	t.Run("operations", func(t *testing.T) { observeOperations(t, tagma) })
 	t.Run("protocol4", func(t *testing.T) { observeProtocol4(t, tagma) })
@@ -39,13 +40,14 @@ func TestReleasedSurface(t *testing.T) {
 	t.Run("protocol6-service", observeService)
 }
 
-// observeFixture covers what all releases have, on a cluster of the first.
-func observeFixture(t *testing.T, tagma string) {
-	c := compat.StartFixture(t, compat.Demo, tagma)
-	monitor := testport.Address(t)
+// observeBasics covers what the first release had.
+func observeBasics(t *testing.T, tagma string) {
+	c := testcluster.NewCLI(t, tagma).Init(filepath.Join(t.TempDir(), "cluster"), 4, "--demo")
+	c.StartAll(tagma)
+	o, monitor := &observer{t: t, tagma: tagma, dir: c.Dir}, testport.Address(t)
+	o.fill()
 	c.Stop(2)
 	c.Start(2, tagma, "--byzantine", "equivocate", "--monitor", monitor)
-	o := &observer{t: t, tagma: tagma, dir: c.Dir}
 	o.evidenceCommands()
 	o.keyCommands()
 	o.accessCommands()
@@ -53,6 +55,7 @@ func observeFixture(t *testing.T, tagma string) {
 	o.gatewayRoutes()
 	c.Stop(2)
 	o.operatorCommands()
+	c.Stop(0, 1, 3)
 	o.offlineCommands()
 	compat.Superset(t, "testdata/surface", o.facts)
 }
