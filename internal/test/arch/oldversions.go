@@ -36,7 +36,6 @@ var oldVersionExceptions = map[string]string{
 	"internal/server/multihost/policy.go":  ownVersion,
 	"internal/server/multihost/replica.go": ownVersion,
 	"internal/server/multihost/speaker.go": ownVersion,
-	"node/internal/restore/offline.go":     "it edits the rows of a backup, which may be of any version",
 }
 
 var versionName = regexp.MustCompile(`^(Oldest|V[0-9]+)$`)

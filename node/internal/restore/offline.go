@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/machineid"
@@ -58,7 +57,7 @@ func (e *TableEdits) add(t *savedTable, name string, backup *workcopy.State, res
 		return
 	}
 	whole := !slices.ContainsFunc(t.leaves, func(l *leaf) bool { return !returns(l) })
-	t.addEdits(e.rows, whole && !backup.Partial && protocol.Has(backup.Protocol, protocol.Timestamps))
+	t.addEdits(e.rows, whole && !backup.Partial)
 	if returns(t.leafOf(schema.Row)) {
 		e.Notes = append(e.Notes, t.notes(name)...)
 	} else if t.schema.TTL != "" {
