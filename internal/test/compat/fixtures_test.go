@@ -24,7 +24,7 @@ type storedCluster struct {
 	protocol int    // the lowest version at which one of its nodes has stopped
 	// check tests the cluster's contents, and that work continues. It may write.
 	check     func(*operated)
-	loginsEnd bool   // its stored login has a TTL
+	loginsEnd bool   // it has used a setting after which a migration ends all logins
 	receipt   string // a part of what its receipt.json proves
 }
 
@@ -50,8 +50,8 @@ var storedClusters = []storedCluster{
 	{fixture: Interrupted, dir: "cancelled", protocol: 4, check: stagedRestore(directory.RestoreCancelled)},
 	{fixture: Interrupted, dir: "fences", protocol: 4, check: checkFences},
 	{fixture: SingleNode, protocol: 4, check: checkSingleNode},
-	{fixture: Protocol5Clean, protocol: 5, check: checkProtocol5},
-	{fixture: Protocol5Killed, protocol: 5, check: checkProtocol5},
+	{fixture: Protocol5Clean, protocol: 5, check: checkProtocol5, loginsEnd: true},
+	{fixture: Protocol5Killed, protocol: 5, check: checkProtocol5, loginsEnd: true},
 	{fixture: Accused, protocol: 5, check: checkAccused, receipt: "hello"},
 	{fixture: Repairing, protocol: 5, check: checkRepaired},
 	{fixture: Convicted, protocol: 6, check: checkConvicted},

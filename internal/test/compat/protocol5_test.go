@@ -15,7 +15,7 @@ func checkProtocol5(c *operated) {
 	checkSingleNode(c)
 }
 
-// checkSingleUseLogins checks the stored login, its period, and the row of the challenge that was left open.
+// checkSingleUseLogins follows the inventory's new login, which must have the salt of the stored period.
 // An operator turned legacy logins off in a delegated request, whose delegation has long expired.
 func checkSingleUseLogins(t *testing.T, c *operated) {
 	s, err := c.conn.Directory(t.Context())
