@@ -150,6 +150,7 @@ func TestNodeWithoutStateStopsInAnOldCluster(t *testing.T) {
 }
 
 func TestMigrationRefusesToLoseOrForkData(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := unpackOld(t, compat.Killed)
 	const all = "migrate --from old/node-0 old/node-1 old/node-2 old/node-3 "
@@ -170,6 +171,7 @@ func TestMigrationRefusesToLoseOrForkData(t *testing.T) {
 }
 
 func TestMigrationReportsAndCanBeRepeated(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := unpackOld(t, compat.SingleNode)
 	text := c.paste(c.exits(0, "dry run", "migrate --from old/node-0"))
@@ -248,6 +250,7 @@ func TestMigrationCanBeRepeatedAfterAFaultAtAnyStep(t *testing.T) {
 }
 
 func TestMigrationKeepsEvidenceThatVerifies(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := unpackOld(t, compat.Accused)
 	c.tagma("migrate --from old/node-0 old/node-1 old/node-2 old/node-3 --dir new")
