@@ -49,7 +49,7 @@ func (w *clusterWriter) install(ctx context.Context, parent string, g *client.Ge
 	if w.to.Migrate {
 		x.evidence = &evidenceCarrier{w.state, x.founding, w.to.Pardoned}
 	}
-	w.to.report("writing the directories of the new nodes")
+	w.steps.report("writing the directories of the new nodes")
 	names := []string{"."}
 	for _, e := range entries {
 		names = append(names, e.Name())

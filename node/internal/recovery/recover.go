@@ -90,10 +90,12 @@ type NewCluster struct {
 	Proposals []string
 }
 
-// report passes a step on to Progress.
-func (to NewCluster) report(format string, args ...any) {
-	if to.Progress != nil {
-		to.Progress(fmt.Sprintf(format, args...))
+// stepReporter is NewCluster.Progress, which may be nil.
+type stepReporter func(step string)
+
+func (r stepReporter) report(format string, args ...any) {
+	if r != nil {
+		r(fmt.Sprintf(format, args...))
 	}
 }
 
@@ -152,7 +154,7 @@ func Recover(ctx context.Context, m machine.Machine, survivors []string, to NewC
 // are kept next to to.Dir, or without one next to the path near.
 func WriteCluster(ctx context.Context, from workcopy.Source, near string, to NewCluster) (*workcopy.Salvaged, error) {
 	scratch.RemoveAbandoned(filepath.Dir(filepath.Clean(near))) // a killed dry run has worked there, and not next to to.Dir
-	w := &clusterWriter{to: to}
+	w := &clusterWriter{to: to, steps: to.Progress}
 	err := scratch.With(cmp.Or(to.Dir, near), func(work string) (err error) {
 		if w.state.State, err = from(work); err != nil {
 			return err
@@ -184,6 +186,7 @@ func interrupted(ctx context.Context) error {
 // clusterWriter is one run of WriteCluster.
 type clusterWriter struct {
 	to     NewCluster
+	steps  stepReporter
 	state  firstState
 	result *workcopy.Salvaged // describes the state before its revisions were bumped
 }
@@ -197,7 +200,7 @@ type firstState struct {
 // prepare makes the changes to the state that depend on no option.
 func (w *clusterWriter) prepare(ctx context.Context) error {
 	s := w.state
-	w.to.report("preparing the state for protocol version %d", s.servedProtocol())
+	w.steps.report("preparing the state for protocol version %d", s.servedProtocol())
 	if err := w.editTables(ctx); err != nil {
 		return err
 	}

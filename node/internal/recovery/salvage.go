@@ -39,13 +39,13 @@ func survivorsOf(ctx context.Context, m machine.Machine, dirs []string, operator
 		if len(dirs) == 0 {
 			return nil, errNoSurvivors
 		}
-		c := &stoppedCluster{machine: m, work: work, acceptDamage: to.AcceptDamage, rehearsal: rehearses(to), chosen: to.StateOf, diverged: len(to.StateOf) > 0, report: to.report}
+		c := &stoppedCluster{machine: m, work: work, acceptDamage: to.AcceptDamage, rehearsal: rehearses(to), chosen: to.StateOf, diverged: len(to.StateOf) > 0, steps: to.Progress}
 		defer c.release()
 		replicas, err := c.read(ctx, dirs)
 		if err != nil {
 			return nil, err
 		}
-		c.report("replaying the logs of group 0")
+		c.steps.report("replaying the logs of group 0")
 		if err := replayAll(replicas); err != nil {
 			return nil, err
 		}

@@ -28,7 +28,7 @@ import (
 type stoppedCluster struct {
 	machine machine.Machine
 	work    string
-	report  func(format string, args ...any) // is told of each step
+	steps   stepReporter
 	nodes   []stoppedMember
 	newest  *directory.Copy // of those that the nodes have saved
 	last    *message.Config // the last epoch of group 0 that a node or the operator knows; rootRow sets it
@@ -72,7 +72,7 @@ func (c *stoppedCluster) read(ctx context.Context, dirs []string) (roots []*repl
 		if err := checkFellows(d, roots); err != nil {
 			return nil, err
 		}
-		c.report("copying %s (%d of %d)", dir, i+1, len(dirs))
+		c.steps.report("copying %s (%d of %d)", dir, i+1, len(dirs))
 		r, err := copyNode(c.machine, d, filepath.Join(c.work, strconv.Itoa(i)), ifRunning)
 		if err != nil {
 			return nil, err
@@ -193,7 +193,7 @@ func (c *stoppedCluster) complete(ctx context.Context, s *workcopy.State) error 
 	c.exposure.add(known.Group(0), salvage.Recovered{Remains: root.Store.Remains, Complete: s.Complete}, !s.Complete)
 	c.release()
 	for i, g := range known.LiveGroups()[1:] {
-		c.report("replaying the logs of group %d (%d of %d)", g.ID, i+2, len(known.LiveGroups()))
+		c.steps.report("replaying the logs of group %d (%d of %d)", g.ID, i+2, len(known.LiveGroups()))
 		if err := cmp.Or(c.mergeGroup(s, g), interrupted(ctx)); err != nil {
 			return err
 		}
