@@ -10,7 +10,7 @@
 //  4. The group is correct. Its primary proposes what it holds, and a slot executes once three nodes have its requests (replica.go).
 //
 // For example, a host with 512 callers in as many keyspaces has 512 requests under way. They take the nodes half a second,
-// in which its timers may repeat some. [Run] reports whether the nodes then rank that host as wasteful.
+// in which an eager client repeats each twice. [Run] reports whether the nodes then rank that host as wasteful.
 //
 // [Run] also reports for how long any node has idled while its admission control kept something waiting (idle.go).
 //

@@ -215,8 +215,10 @@ func (h *host) submit(keyspace uint32, op []byte, deadline time.Duration, then f
 		}
 		s = &hostSession{Client: session.NewClient(h.w.cfg, params, idealsig.Signer{Key: h.key}, fmt.Append(nil, "k", keyspace), sessionID(h.id, keyspace))}
 		s.ShareTiming(&h.timing)
-		s.RepeatOnLoss()
-		if keyspace != leaseKeyspace {
+		if !h.Eager {
+			s.RepeatOnLoss()
+		}
+		if !h.Eager && keyspace != leaseKeyspace {
 			s.ShareWindow(&h.window)
 		}
 		h.sessions[keyspace] = s

@@ -33,7 +33,9 @@ func expectNoHarm(t *testing.T, s Scenario) Result {
 }
 
 func TestClientWithManyKeyspacesIsNoFlood(t *testing.T) {
-	expectNoHarm(t, Scenario{Fleets: []Fleet{{Hosts: 1, Callers: 512, Keyspaces: 2000}}, Slowdown: 2, Delay: lan, Duration: 3 * time.Second})
+	for _, eager := range []bool{false, true} {
+		expectNoHarm(t, Scenario{Fleets: []Fleet{{Hosts: 1, Callers: 512, Keyspaces: 2000, Eager: eager}}, Slowdown: 2, Delay: lan, Duration: 3 * time.Second})
+	}
 }
 
 // correctShape returns one to three fleets, whose calls the nodes can all answer in half of their timeout.
@@ -52,8 +54,7 @@ func correctShape(seed uint64) Scenario {
 	fleets := 1 + random.IntN(3)
 	calls := 2400 / s.Slowdown / fleets
 	for range fleets {
-		f := Fleet{Hosts: upTo(upTo(calls)), Keyspaces: upTo(2000)}
-		random.IntN(3) // unused, but the seeds that tests name count on the draw
+		f := Fleet{Hosts: upTo(upTo(calls)), Keyspaces: upTo(2000), Eager: random.IntN(3) == 0}
 		f.Keys, f.Networks, f.Callers = upTo(f.Hosts), upTo(f.Hosts), upTo(calls/f.Hosts)
 		s.Fleets = append(s.Fleets, f)
 	}
@@ -84,6 +85,7 @@ func TestThreeTimesTheCapacity(t *testing.T) {
 		"many keyspaces":       {Hosts: 1, Keyspaces: 2000},
 		"a key for each host":  {Hosts: 200},
 		"one key":              {Hosts: 200, Keys: 1},
+		"eager hosts":          {Hosts: 200, Eager: true},
 		"gateways with shards": {Hosts: 20, Keys: 4, Keyspaces: 256},
 		"hosts with shards":    {Hosts: 200, Keyspaces: 256},
 	} {

@@ -24,6 +24,7 @@ type Fleet struct {
 	Hosts          int
 	Keys, Networks int // which the hosts share; 0 is one for each
 	StartAt        time.Duration
+	Eager          bool // they repeat without a sign of loss and share no window, as the renewals of a lease with an unknown end do
 	Operator       bool // their key is protected
 	AmongFirst     bool // they have the keys and networks of the first fleet
 
