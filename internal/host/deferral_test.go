@@ -76,3 +76,16 @@ func TestDeferralIgnoresARefusedRead(t *testing.T) {
 		t.Error("a client without the right to proofs has brought the timer back")
 	}
 }
+
+// The view timeout shrinks at each checkpoint, also at one that was left out.
+func TestDeferralsStandForOneCheckpointInAnInterval(t *testing.T) {
+	var d deferral
+	for seq, c := range []struct {
+		now               message.Ticks
+		deferred, skipped bool
+	}{{1, false, false}, {2, true, true}, {1 + intervalTicks, true, false}, {2 + intervalTicks, true, true}} {
+		if got := d.executed(c.now, message.Seq(seq), c.deferred); got != c.skipped {
+			t.Errorf("at tick %d, the slot stands for a checkpoint: %t", c.now, got)
+		}
+	}
+}
