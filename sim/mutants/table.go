@@ -176,7 +176,7 @@ var Mutants = []Mutant{
 	{Name: "a body whose request has executed is not taken in", File: "internal/host/receive.go",
 		Old:        "\t\treturn h.stepReceived(from.Replica, v)\n",
 		New:        "\t\tq, ok := m.Request()\n\t\treturn ok && h.answered(q) || h.stepReceived(from.Replica, v)\n",
-		Invariants: []string{"I9", "I10"}, Directed: "./sim TestOutages"},
+		Invariants: []string{"I9"}, Directed: "./sim TestBackupsTakeTheBodyOfAnAnsweredRequest"},
 	{Name: "an idle replica keeps its timer", File: "internal/pbft/timer.go",
 		Old: "return r.catchUp.joining || r.openSlot() != nil", New: "return r.exec.ordered > 0 || r.openSlot() != nil",
 		Invariants: []string{"I10"}, Hunt: Hunt{Byzantine: "none"}},
