@@ -136,7 +136,7 @@ linters:
           examples/(examples_test)|\
           examples/counter/(main|main_test)|\
           examples/ledger/(main)|\
-          gateway/(auth|cluster|convert|counts|doc|errors|forget|gateway|http|kv|lease|locks|maintenance|metrics|snapshot|splitter|users|v1|v1txn|watch|watch_test)|\
+          gateway/(auth|cluster|convert|counts|doc|errors|forget|gateway|http|kv|lease|locks|maintenance|metrics|splitter|users|v1|v1txn|watch|watch_test)|\
           gateway/clients/(authority_test|cluster_test|differences_test|doc|elsewhere_test|etcdctl_test|events_test|forget_test|full_test|generate_test|guides_test|histories_test|http_test|import_test|leases_test|locks_test|members_test|neighbours_test|pages_test|passwords_test|ranges_test|recipes_test|restarts_test|room_test|rules_test|speed_test|streams_test|watches_test)|\
           gateway/clients/smoke/testserver/(test_server)|\
           internal/base/admission/(ratelimit_test)|\
@@ -158,7 +158,7 @@ linters:
           internal/pbft/content/(archive)|\
           internal/pbft/message/(book|book_test|charge|charge_test|codec_test|compound|config|convict|convict_test|epoch|epoch_test|message|open|read|state|thread|thread_test|watch)|\
           internal/session/(client|reading|reading_test|watch|withdraw|withdraw_test)|\
-          internal/state/merkle/(adversary_test|apply|bench_test|diff|diff_test|doc|fuzz_test|golden_test|hash|keeper_test|list|list_test|model_test|node|proof|proof_test|shape|stand|stand_test|store_test|transfer|transfer_test|tree|verify)|\
+          internal/state/merkle/(adversary_test|apply|bench_test|diff|diff_test|doc|fuzz_test|golden_test|hash|keeper_test|list|list_test|model_test|node|proof|proof_test|shape|stand|store_test|tree|verify)|\
           internal/state/storage/(bench_test|crashfile|crashfs|direct|direct_linux|direct_other|doc|files|files_test|flip_test|fs|gate|log|log_test|logcrash_test|memrows|open|pebblerows|readback|readback_linux|readback_other|record|room|room_test|rows|rows_test|scrub|segment)|\
           internal/test/arch/(arch_test|attacks|doc|docs|hygiene|maps|pure|rooms|rules_test|texts_test|tree)|\
           internal/test/modules/(doc|modules_test)|\

@@ -32,7 +32,7 @@ func TestRetriedPaymentIsMadeOnce(t *testing.T) {
 	if !client.Unknown(err) || !strings.Contains(err.Error(), "may still take effect") {
 		t.Fatalf("without a quorum: %v", err)
 	}
-	_, retry, _ := strings.Cut(err.Error(), "this retry is safe: ledger do ")
+	_, retry, _ := strings.Cut(err.Error(), "this retry is safe: ledger do "+options.Dir)
 	cluster.Restart(1, ledger{})
 	cluster.Restart(2, ledger{})
 	expect(retry, "paid")
