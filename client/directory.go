@@ -9,10 +9,9 @@ import (
 
 // Constants of a cluster's files.
 const (
-	GenesisFormat   = files.GenesisFormat
-	ProtocolVersion = files.ProtocolVersion // the first version; see NewestProtocol
-	GenesisFile     = files.GenesisFile
-	KeyFile         = files.KeyFile
+	GenesisFormat = files.GenesisFormat
+	GenesisFile   = files.GenesisFile
+	KeyFile       = files.KeyFile
 )
 
 type (
