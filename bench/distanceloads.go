@@ -11,7 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 const (
@@ -152,7 +152,7 @@ func (x *siteSamples) countFailure(ctx context.Context, err error) {
 		x.mu.Lock()
 		x.failed++
 		x.mu.Unlock()
-		launch.Sleep(ctx, 10*time.Millisecond)
+		async.Sleep(ctx, 10*time.Millisecond)
 	}
 }
 
@@ -174,9 +174,9 @@ func (s *spread) measure(load func(*siteSamples) error) (*siteSamples, error) {
 
 // measureIdling waits for the checkpoint that follows the last write, and then sets idleRate.
 func (s *spread) measureIdling(ctx context.Context, turn time.Duration) error {
-	launch.Sleep(ctx, time.Second+2*s.longest())
+	async.Sleep(ctx, time.Second+2*s.longest())
 	x, err := s.measure(func(*siteSamples) error {
-		launch.Sleep(ctx, turn/4)
+		async.Sleep(ctx, turn/4)
 		return ctx.Err()
 	})
 	if err == nil {
@@ -193,7 +193,7 @@ func (s *spread) loneWrites(ctx context.Context, _ time.Duration, call siteCall)
 	}
 	return s.measure(func(x *siteSamples) error {
 		for i := range each * len(s.sites) {
-			launch.Sleep(ctx, s.longest()/2)
+			async.Sleep(ctx, s.longest()/2)
 			if err := x.time(ctx, s, i/each, call); err != nil {
 				return err
 			}
@@ -226,7 +226,7 @@ func (s *spread) reads(ctx context.Context, turn time.Duration, call siteCall) (
 			if err := parallel(len(s.sites), func(at int) error { return x.time(ctx, s, at, call) }); err != nil {
 				return err
 			}
-			launch.Sleep(ctx, 10*time.Millisecond)
+			async.Sleep(ctx, 10*time.Millisecond)
 		}
 		return nil
 	})
@@ -242,11 +242,11 @@ func readsBeside(write siteCall) siteLoad {
 		var writers sync.WaitGroup
 		writes := &siteSamples{bySite: make([]sample, len(s.sites))}
 		writers.Go(func() {
-			for i, began := 0, time.Now(); launch.Sleep(writing, time.Until(began.Add(time.Duration(i)*time.Second/writesPerSecond))); i++ {
+			for i, began := 0, time.Now(); async.Sleep(writing, time.Until(began.Add(time.Duration(i)*time.Second/writesPerSecond))); i++ {
 				writers.Go(func() { writes.countFailure(ctx, writes.time(ctx, s, i%len(s.sites), write)) })
 			}
 		})
-		launch.Sleep(ctx, turn/10)
+		async.Sleep(ctx, turn/10)
 		x, err := s.reads(ctx, 2*turn, call)
 		stop()
 		writers.Wait()
@@ -287,11 +287,11 @@ func (s *spread) saturate(ctx context.Context, turn time.Duration, call siteCall
 	}
 	defer callers.Wait()
 	defer stop()
-	launch.Sleep(ctx, turn*3/5)
+	async.Sleep(ctx, turn*3/5)
 	return s.measure(func(x *siteSamples) error {
 		x.unpaced = true
 		all.take()
-		launch.Sleep(ctx, turn)
+		async.Sleep(ctx, turn)
 		x.bySite, x.failed = all.take()
 		return ctx.Err()
 	})

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/bench/fleet"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // hostProcesses are the processes over which some hosts are spread evenly.
@@ -77,7 +77,7 @@ func (h hostProcesses) await(ctx context.Context, limit time.Duration, wanted fu
 		if err != nil || countHosts(states, wanted) == len(states) || time.Now().After(end) {
 			return states, err
 		}
-		if !launch.Sleep(ctx, pollInterval) {
+		if !async.Sleep(ctx, pollInterval) {
 			return nil, ctx.Err()
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/bench/fleet"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 const (
@@ -106,7 +106,7 @@ func (f *fleetRun) runPhase(ctx context.Context, step fleetStep, hold time.Durat
 }
 
 func pause(ctx context.Context, d time.Duration) error {
-	launch.Sleep(ctx, d)
+	async.Sleep(ctx, d)
 	return ctx.Err()
 }
 

@@ -14,7 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 const (
@@ -192,7 +192,7 @@ func (s *schedule) await(ctx context.Context, start time.Time) bool {
 	if max(due, now) >= s.length {
 		return false
 	}
-	return due <= now || launch.Sleep(ctx, due-now)
+	return due <= now || async.Sleep(ctx, due-now)
 }
 
 // listObjects reads all objects at one revision, in pages of limit objects, or whole if that is 0.

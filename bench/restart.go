@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // restart kills each node of a busy cluster once, and measures how long it takes to come back.
@@ -50,7 +50,7 @@ func (l *lab) killEach(ctx context.Context, o options, t *trial, s *system) erro
 	group.Go(func() error {
 		defer done.Store(true)
 		for id := range slices.Backward(s.servers) { // upwards, each victim would be the next primary
-			if !launch.Sleep(ctx, o.sustain/groupSize) {
+			if !async.Sleep(ctx, o.sustain/groupSize) {
 				return ctx.Err()
 			}
 			took, err := l.killAndCatchUp(ctx, s, id)

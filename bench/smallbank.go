@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 const reportPause = time.Second // between two reports
@@ -95,7 +95,7 @@ func (load bankLoad) turn(ctx context.Context, o options, b *bank, txns, reports
 	calling, stop := context.WithCancel(ctx)
 	var reporting errgroup.Group
 	reporting.Go(func() (err error) {
-		for more := load.reports; more; more = err == nil && launch.Sleep(calling, reportPause) {
+		for more := load.reports; more; more = err == nil && async.Sleep(calling, reportPause) {
 			began := time.Now()
 			_, err = b.report(ctx)
 			reports.latencies = append(reports.latencies, time.Since(began))

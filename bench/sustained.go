@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // trial is one row of a sustained workload. Each of its turns has a new cluster that runs alone,
@@ -141,7 +141,7 @@ func repeat(ctx context.Context, interval time.Duration, do func() error) (stop 
 	go func() {
 		for {
 			began := time.Now()
-			if err := do(); err != nil || !launch.Sleep(ctx, interval-time.Since(began)) {
+			if err := do(); err != nil || !async.Sleep(ctx, interval-time.Since(began)) {
 				failure <- err
 				return
 			}

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // copyKind is a phase that copies data. Each function prepares its system, and then calls copyRun.measure once.
@@ -98,7 +98,7 @@ func (l *volumeLoad) writeDuring(ctx context.Context, do func(context.Context) e
 			}
 			return l.call(ctx, 1, func(ctx context.Context) error { return l.store.put(ctx, caller, p) })
 		}))
-		launch.Sleep(ctx, interval/time.Duration(callers))
+		async.Sleep(ctx, interval/time.Duration(callers))
 	}
 	return errors.Join(<-done, parallel(callers, func(caller int) error { return stops[caller]() }))
 }
@@ -127,7 +127,7 @@ func poll(ctx context.Context, interval time.Duration, done func() (bool, error)
 		if over, err := done(); over || err != nil {
 			return err
 		}
-		if !launch.Sleep(ctx, interval) {
+		if !async.Sleep(ctx, interval) {
 			return context.Cause(ctx)
 		}
 	}

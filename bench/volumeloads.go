@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // volumeLoad is one measured phase.
@@ -148,7 +148,7 @@ func (l *volumeLoad) repeatDuring(ctx context.Context, wait func(context.Context
 
 // idle waits for the phase's duration, or else for one turn.
 func (l *volumeLoad) idle(ctx context.Context) error {
-	launch.Sleep(ctx, cmp.Or(l.phase.duration, l.o.turn)-time.Since(l.began))
+	async.Sleep(ctx, cmp.Or(l.phase.duration, l.o.turn)-time.Since(l.began))
 	return context.Cause(ctx)
 }
 
@@ -157,7 +157,7 @@ func (l *volumeLoad) awaitSteadyDisk(ctx context.Context) error {
 	if l.phase.duration > 0 {
 		return l.idle(ctx)
 	}
-	for peak, at := 0.0, time.Now(); time.Since(at) < l.o.sustain && launch.Sleep(ctx, footprintInterval); {
+	for peak, at := 0.0, time.Now(); time.Since(at) < l.o.sustain && async.Sleep(ctx, footprintInterval); {
 		if now := l.meter.diskBytes(); now > peak {
 			peak, at = now, time.Now()
 		}
@@ -264,7 +264,7 @@ func (l *volumeLoad) deleteAndCompact(ctx context.Context, prefixes []string) er
 		return err
 	}
 	returned, changed := 0.0, time.Now()
-	for launch.Sleep(ctx, footprintInterval) {
+	for async.Sleep(ctx, footprintInterval) {
 		if now := 100 * (1 - l.meter.diskBytes()/before); now != returned {
 			returned, changed = now, time.Now()
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 const (
@@ -79,7 +79,7 @@ func (m *volumeMeter) call(ctx context.Context, latencies *series[time.Duration]
 			return err
 		case ctx.Err() == nil:
 			m.noteFailure(err)
-			launch.Sleep(ctx, pause)
+			async.Sleep(ctx, pause)
 		}
 	}
 	return context.Cause(ctx)

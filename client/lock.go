@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -35,10 +36,8 @@ func (c *Client) Keep(ctx context.Context, id int64) error {
 		case errors.Is(err, kv.CodeLeaseNotFound) || !time.Now().Before(alive):
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !async.Sleep(ctx, renewalPause(ttl, time.Since(asked), time.Until(alive))) {
 			return nil
-		case <-time.After(renewalPause(ttl, time.Since(asked), time.Until(alive))):
 		}
 	}
 }

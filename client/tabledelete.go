@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -227,18 +227,14 @@ func (t *Table) deleteHome(ctx context.Context) error {
 // spaceWait is how long a deletion waits for the disk space that it has freed.
 const spaceWait = 30 * time.Second
 
-func whileDisksAreFull(ctx context.Context, do func() error) error {
-	for end, pause := time.Now().Add(spaceWait), 25*tick; ; pause = flow.Backoff(pause, 25*tick, spaceWait/8) {
-		err := do()
-		if !lacksSpace(err) || errors.Is(err, ErrQuota) || time.Now().After(end) {
-			return err
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return err
+func whileDisksAreFull(ctx context.Context, do func() error) (err error) {
+	end := time.Now().Add(spaceWait)
+	for range async.Attempts(ctx, 25*tick, spaceWait/8) {
+		if err = do(); !lacksSpace(err) || errors.Is(err, ErrQuota) || time.Now().After(end) {
+			break
 		}
 	}
+	return err
 }
 
 // shardDeletion inspects and advances the deletion of one shard, as the client's user.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -25,10 +26,8 @@ const (
 func KeepRevisions(ctx context.Context, c *client.Client, revisions int64, report func(error)) {
 	var compacted int64
 	for interval, failed := minCompactInterval, false; ; {
-		select {
-		case <-ctx.Done():
+		if !async.Sleep(ctx, interval) {
 			return
-		case <-time.After(interval):
 		}
 		now, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
 		if target := now.Revision - revisions; err != nil || target <= 0 || target == compacted {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 const (
@@ -47,10 +49,8 @@ func (m *leaderMonitor) run(ctx context.Context) {
 		if ctx.Err() == nil {
 			m.index.Store(int64(first))
 		}
-		select {
-		case <-ctx.Done():
+		if !async.Sleep(ctx, leaderInterval) {
 			return
-		case <-time.After(leaderInterval):
 		}
 	}
 }

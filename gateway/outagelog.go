@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -55,7 +56,7 @@ func logQuorum(ctx context.Context, log *slog.Logger, m *quorumMonitor, explain 
 		began := time.Now().Add(-quorumTimeout)
 		log.Warn("no quorum; reads and writes fail", "cause", explain(), "next", seeDoctor)
 		for m.lost() {
-			if !sleep(ctx, sharedInterval) {
+			if !async.Sleep(ctx, sharedInterval) {
 				return
 			}
 		}
@@ -65,7 +66,7 @@ func logQuorum(ctx context.Context, log *slog.Logger, m *quorumMonitor, explain 
 
 // logSuccessions logs each restore or rebuild that the client follows, which it may do without an outage.
 func logSuccessions(ctx context.Context, log *slog.Logger, genesis func() *client.Genesis) {
-	for old := genesis(); sleep(ctx, quorumInterval); {
+	for old := genesis(); async.Sleep(ctx, quorumInterval); {
 		now := genesis()
 		if now != old && now.ID() != old.ID() {
 			log.Info("followed a restore or a rebuild to a new cluster", "old_cluster", old.ID().String(), "new_cluster", now.ID().String())
@@ -125,14 +126,4 @@ func causeOf(err error) string {
 
 func lasted(since time.Time) slog.Attr {
 	return slog.Duration("after", time.Since(since).Round(100*time.Millisecond))
-}
-
-// sleep waits for some time, and reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

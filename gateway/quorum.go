@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -57,10 +58,8 @@ func (m *quorumMonitor) run(ctx context.Context, c *client.Client) {
 	m.answered(0)
 	go m.poll(ctx, c)
 	for {
-		select {
-		case <-ctx.Done():
+		if !async.Sleep(ctx, m.expire()) {
 			return
-		case <-time.After(m.expire()):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -192,9 +193,7 @@ func (x *v1) sendRevisions(ctx context.Context, keys kv.Interval, batch []client
 		return nil
 	}
 	for err = x.stillVouched(ctx); err != nil && !refused(err); err = x.stillVouched(ctx) {
-		select {
-		case <-time.After(quorumInterval):
-		case <-ctx.Done():
+		if !async.Sleep(ctx, quorumInterval) {
 			return context.Cause(ctx)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 const (
@@ -167,17 +167,12 @@ func (h *historyCache) close() {
 }
 
 // untilAnswered repeats a read while the cluster does not answer it in time, so that neither an outage nor overload ends a watch.
-func untilAnswered(ctx context.Context, read func() error) error {
-	for pause := time.Duration(0); ; {
-		err := read()
+func untilAnswered(ctx context.Context, read func() error) (err error) {
+	for range async.Attempts(ctx, leastFeedPause, mostFeedPause) {
+		err = read()
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Err != nil {
-			return err
-		}
-		pause = flow.Backoff(pause, leastFeedPause, mostFeedPause)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return err
+			break
 		}
 	}
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
@@ -97,9 +98,7 @@ func underSameRules(ctx context.Context, rules int64, status func(context.Contex
 			return err
 		}
 		pause = flow.Backoff(pause, leastFeedPause, mostFeedPause)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !async.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 		now, err := status(ctx)

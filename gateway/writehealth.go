@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 )
@@ -101,7 +102,7 @@ func (m *writeMonitor) run(ctx context.Context, log *slog.Logger, trial func(con
 			return
 		}
 		began, logged := time.Now(), false
-		for pause := time.Duration(0); sleep(ctx, pause); pause = flow.Backoff(pause, sharedInterval, quorumInterval) {
+		for pause := time.Duration(0); async.Sleep(ctx, pause); pause = flow.Backoff(pause, sharedInterval, quorumInterval) {
 			if proven, _ := m.state(); !proven {
 				m.record(trial(ctx))
 			}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
@@ -210,9 +211,7 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options, 
 		if err == nil {
 			return nil
 		}
-		select { // another change may have come first, or too few nodes run
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !async.Sleep(ctx, pause) { // another change may have come first, or too few nodes run
 			return err
 		}
 		if err := f.refuseDuplicate(ctx); err != nil { // the original may be back by now

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/transport"
@@ -17,15 +18,6 @@ func (n *Node) spawn(task func(context.Context)) {
 	n.tasks.Go(func() { task(ctx) })
 }
 
-// sleep reports whether d has passed before ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
-
 // rediscover reconnects a node whose peers have changed their keys while it was away.
 // Its links expect the old keys, so the directory cannot reach it over them.
 func (n *Node) rediscover(ctx context.Context) {
@@ -35,7 +27,7 @@ func (n *Node) rediscover(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for pause := time.Second; sleep(ctx, pause) && n.isolated(); pause = flow.Backoff(pause, time.Second, time.Minute) {
+		for pause := time.Second; async.Sleep(ctx, pause) && n.isolated(); pause = flow.Backoff(pause, time.Second, time.Minute) {
 			if err := n.refreshDirectory(ctx); err != nil {
 				n.o.Log.Warn("cannot fetch the cluster directory", "error", err)
 			}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -65,7 +66,7 @@ func (n *Node) renewer(ctx context.Context) {
 	}
 	n.o.Log.Info("key rotation scheduled", "at", due.Format(time.RFC3339))
 	var pause time.Duration
-	for wait := time.Until(due); sleep(ctx, wait); wait = pause {
+	for wait := time.Until(due); async.Sleep(ctx, wait); wait = pause {
 		pause = renewRetry(pause, n.o.Renew)
 		if err := othersReady(ctx, n.o); ctx.Err() != nil {
 			return

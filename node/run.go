@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/state/storage"
@@ -68,10 +69,7 @@ func Run(ctx context.Context, o Options) error {
 			}
 			pause = flow.Backoff(pause, minSalvagePause, maxSalvagePause)
 			o.Log.Warn("restarting to repair the node", "error", err, "after", pause)
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-			}
+			async.Sleep(ctx, pause)
 		case repairable && time.Since(repaired) > repairInterval:
 			repaired = time.Now()
 			o.Log.Warn("restarting to repair the node", "error", err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -58,7 +59,7 @@ func (n *Node) stopUnlessServed(ctx context.Context) {
 		return
 	}
 	defer c.Close()
-	for pause := time.Duration(0); sleep(ctx, pause); pause = flow.Backoff(pause, 100*time.Millisecond, 10*time.Second) {
+	for pause := time.Duration(0); async.Sleep(ctx, pause); pause = flow.Backoff(pause, 100*time.Millisecond, 10*time.Second) {
 		if saved, err := files.ReadDirectory(f.Path, f.Genesis); err == nil && files.Served(f.Genesis, saved.Snapshot) {
 			return
 		}

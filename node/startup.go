@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 )
@@ -45,7 +46,7 @@ func reportStartup(ctx context.Context, state func(context.Context) (state, bool
 			reported = why
 			report(firstStart, "not ready: "+why)
 		}
-		if !sleep(ctx, startupPoll) {
+		if !async.Sleep(ctx, startupPoll) {
 			return
 		}
 	}

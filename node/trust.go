@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 )
@@ -31,7 +32,7 @@ func checkTrust(o Options, confirmed time.Time) error {
 // passed. It stops the node when the trust age has.
 func (n *Node) keepTrust(ctx context.Context, confirmed time.Time) {
 	age, warned := n.o.TrustAge, false
-	for pause := time.Duration(0); sleep(ctx, pause); pause = min(time.Second, age/8) {
+	for pause := time.Duration(0); async.Sleep(ctx, pause); pause = min(time.Second, age/8) {
 		if err := checkTrust(n.o, confirmed); err != nil {
 			_ = n.act(func() error { return err }, nil) // Wait returns it
 			return

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -148,10 +149,7 @@ func (a *app) keep(ctx context.Context, c *client.Client, id int64, once bool) e
 		if err != nil || once {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(renewalPause(ttl, asked, alive)):
-		}
+		async.Sleep(ctx, renewalPause(ttl, asked, alive))
 	}
 }
 

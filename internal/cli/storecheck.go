@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
@@ -90,10 +91,8 @@ func (a *app) whileStore(ctx context.Context, c *client.Client) (_ context.Conte
 			} else if settled {
 				return
 			}
-			select {
-			case <-ctx.Done():
+			if !async.Sleep(ctx, pause/2+rand.N(pause/2)) {
 				return
-			case <-time.After(pause/2 + rand.N(pause/2)):
 			}
 		}
 	}()

@@ -20,7 +20,7 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/node/internal/series"
 )
 
@@ -102,7 +102,7 @@ func (l *lock) take() error {
 				return err
 			}
 		default:
-			_ = remote.Pause(l.ctx, l.lease/40) // the next request reports an interruption
+			async.Sleep(l.ctx, l.lease/40) // the next request reports an interruption
 		}
 		seen = now
 	}
@@ -182,7 +182,7 @@ func (l *lock) write(ctx context.Context, h holder, c condition) error {
 // renew keeps the lock from expiring. A failure does not end the command, because an upload may
 // starve the renewals on a slow link. Confirm finds out if failures have cost the lock.
 func (l *lock) renew(ctx context.Context) {
-	for h, held := l.self, true; held && remote.Pause(ctx, l.lease/5) == nil; {
+	for h, held := l.self, true; held && async.Sleep(ctx, l.lease/5); {
 		h.Renewals++
 		held = l.renewOnce(ctx, h)
 	}

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
-	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/series"
 )
 
@@ -23,7 +23,7 @@ func (b *bucket) persist(request func() error) error {
 	if failure == nil || l == nil || !transient(failure) {
 		return failure
 	}
-	for end, pause := time.Now().Add(b.outage), time.Duration(0); time.Now().Before(end) && remote.Pause(b.ctx, pause) == nil; {
+	for end, pause := time.Now().Add(b.outage), time.Duration(0); time.Now().Before(end) && async.Sleep(b.ctx, pause); {
 		now, err := l.read(b.ctx)
 		if err != nil && transient(err) {
 			pause = flow.Backoff(pause, b.pause, 64*b.pause)

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/session"
-	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/series"
 )
 
@@ -116,8 +116,8 @@ func (b *bucket) fail(err error) error {
 // requests, and they would hide that an earlier attempt of a refused write may have taken effect.
 func (t timing) retry(ctx context.Context, request func() error) error {
 	for left, pause := attempts, time.Duration(0); ; {
-		if err := remote.Pause(ctx, pause); err != nil {
-			return err
+		if !async.Sleep(ctx, pause) {
+			return ctx.Err()
 		}
 		err, cost := request(), 1
 		if source, ok := errors.AsType[*credentialError](err); errors.Is(err, errStalled) || (ok && source.timedOut()) {

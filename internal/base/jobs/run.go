@@ -2,7 +2,8 @@ package jobs
 
 import (
 	"context"
-	"sync"
+
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // Step names a part of a command that is done for each group or file.
@@ -51,19 +52,13 @@ func Each(ctx context.Context, step Step, n int, do func(ctx context.Context, i 
 func Limited(ctx context.Context, atOnce, n int, do func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var calls sync.WaitGroup
-	slots := make(chan struct{}, atOnce)
-	for i := range n {
-		if slots <- struct{}{}; ctx.Err() != nil {
-			break
-		}
-		calls.Go(func() {
+	_ = async.Each(n, atOnce, func(i int) error { // the context keeps the first error
+		if ctx.Err() == nil {
 			if err := do(ctx, i); err != nil {
 				cancel(err)
 			}
-			<-slots
-		})
-	}
-	calls.Wait()
+		}
+		return ctx.Err()
+	})
 	return context.Cause(ctx)
 }

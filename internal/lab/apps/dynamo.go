@@ -13,7 +13,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 )
@@ -129,7 +129,7 @@ func (g *dynamoGateway) restart(meanwhile func()) error {
 }
 
 func (d *dynamoRun) killGateway(ctx context.Context) error {
-	if !launch.Sleep(ctx, 4*time.Second+rand.N(8*time.Second)) {
+	if !async.Sleep(ctx, 4*time.Second+rand.N(8*time.Second)) {
 		return ctx.Err()
 	}
 	g := &d.gateways[rand.IntN(dynamoGateways)]
@@ -139,7 +139,7 @@ func (d *dynamoRun) killGateway(ctx context.Context) error {
 	return g.restart(func() {
 		d.Log.Printf("%s is killed", g.name)
 		d.Count(EventGatewayKills)
-		launch.Sleep(ctx, rand.N(time.Second))
+		async.Sleep(ctx, rand.N(time.Second))
 	})
 }
 

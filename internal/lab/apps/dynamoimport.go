@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
@@ -20,7 +20,7 @@ const EventImports = "loads of an incremental export"
 
 // importRecords puts and deletes records of its own, as `tagma load` does it. The scans and audits check them with all others.
 func (t *dynamoTable) importRecords(ctx context.Context) error {
-	if !launch.Sleep(ctx, 2*time.Second) {
+	if !async.Sleep(ctx, 2*time.Second) {
 		return ctx.Err()
 	}
 	definition, err := store.New(t.client, dynamo.DefaultKeyspace, store.Options{}).Describe(ctx, t.rows.Name)

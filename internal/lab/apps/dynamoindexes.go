@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
@@ -177,7 +177,7 @@ func (t *dynamoTable) auditIndexes(ctx context.Context) error {
 // auditEntries compares the stored entries with the items in a snapshot. It needs no pause in the writes,
 // and finds entries that are left over, which the API would skip.
 func (t *dynamoTable) auditEntries(ctx context.Context) error {
-	if !launch.Sleep(ctx, time.Second) {
+	if !async.Sleep(ctx, time.Second) {
 		return ctx.Err()
 	}
 	return t.checkSnapshot(ctx)
@@ -248,7 +248,7 @@ func (t *dynamoTable) rebuildIndex(ctx context.Context) error {
 		return err
 	}
 	err = t.countSuccess(EventPausedIndexes, errors.Join(t.checkSnapshot(ctx), t.checkScan(ctx, transientKey)))
-	launch.Sleep(ctx, 5*time.Second) // in which all gateways work
+	async.Sleep(ctx, 5*time.Second) // in which all gateways work
 	return err
 }
 
@@ -287,7 +287,7 @@ func (t *dynamoTable) changeIndex(ctx context.Context, want string, change field
 				err = errors.New(err.Error()) // a repeated deletion may rightly find nothing
 			}
 		}
-		if isViolation(err) || !launch.Sleep(ctx, time.Second/2) {
+		if isViolation(err) || !async.Sleep(ctx, time.Second/2) {
 			return errors.Join(fmt.Errorf("the index has not reached the status %q", want), err)
 		}
 	}

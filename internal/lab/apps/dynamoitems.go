@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 )
@@ -36,7 +36,7 @@ func (t *dynamoTable) contend(ctx context.Context) error {
 	for caller := range itemCallers {
 		callers.Go(func() {
 			known := ""
-			for n := 0; n < itemCalls && time.Now().Before(end) && launch.Sleep(ctx, rand.N(20*time.Millisecond)); n++ {
+			for n := 0; n < itemCalls && time.Now().Before(end) && async.Sleep(ctx, rand.N(20*time.Millisecond)); n++ {
 				ops := []model.ItemOp{model.ItemGet, model.ItemGet, model.ItemPut, model.ItemSwap, model.ItemSwap, model.ItemAdd, model.ItemAdd, model.ItemAdd, model.ItemDelete}
 				a := model.ItemAttempt{Op: ops[rand.IntN(len(ops))], Expect: known, Value: fmt.Sprint(caller, ".", n)}
 				operation, input := t.itemRequest(key, a)

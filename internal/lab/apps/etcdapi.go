@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -91,7 +91,7 @@ func (a etcdAPI) watch(ctx context.Context, prefix string, from int64, yield fun
 			return refused
 		})
 		pause = flow.Backoff(pause, 10*time.Millisecond, time.Second)
-		if refused != nil || status.Code(err) != codes.Unavailable || !launch.Sleep(ctx, pause) {
+		if refused != nil || status.Code(err) != codes.Unavailable || !async.Sleep(ctx, pause) {
 			return err
 		}
 	}

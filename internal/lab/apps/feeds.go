@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -92,7 +92,7 @@ func (r *Run) feeds() Step { return (&subscriber{shop: r.shop}).step }
 func (s *subscriber) subscribe(via api, began model.Moment, reached int64, delay time.Duration) {
 	key := s.Unique("watched/")
 	f := s.openFeed(fmt.Sprintf("the watch of %s through %v", key, via), began, func(ctx context.Context, yield func(client.Revision) error) error {
-		launch.Sleep(ctx, delay)
+		async.Sleep(ctx, delay)
 		return via.watch(ctx, key, reached+1, func(r client.Revision) error {
 			if r.Number <= reached {
 				return model.Watches.Violated("revision %d has come after revision %d", r.Number, reached)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -68,7 +68,7 @@ func (r *Run) fleetChanges() Step {
 		end := time.Now().Add(CallTimeout)
 		for i, a := range r.fleet.agents {
 			for a.seen.Load() < revision || !a.holds.Load() {
-				if time.Now().Before(end) && launch.Sleep(ctx, 20*time.Millisecond) {
+				if time.Now().Before(end) && async.Sleep(ctx, 20*time.Millisecond) {
 					continue
 				}
 				if seen := a.seen.Load(); seen < revision {
@@ -135,7 +135,7 @@ func (a *fleetAgent) repeat(ctx context.Context, task Step) {
 			return
 		}
 		a.run.Note(Fleet, err)
-		launch.Sleep(ctx, pause/2+rand.N(pause))
+		async.Sleep(ctx, pause/2+rand.N(pause))
 	}
 }
 
@@ -155,7 +155,7 @@ func (a *fleetAgent) keepLease(ctx context.Context) error {
 	if a.run.LongestOutage > 0 { // Keep gives up after a TTL without an answer, and no outage lasts that long
 		return model.Bystanders.Violated("the agent of %s has lost its lease: %v", a.key, a.Keep(ctx, lease.ID))
 	}
-	for pause := rand.N(agentRenewal); launch.Sleep(ctx, pause); {
+	for pause := rand.N(agentRenewal); async.Sleep(ctx, pause); {
 		called := model.Now()
 		switch _, err := a.Execute(ctx, kv.KeepAlive{ID: lease.ID}); {
 		case err == nil:

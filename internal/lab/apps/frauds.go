@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -149,7 +149,7 @@ func (r *Run) tryFraud(ctx context.Context, t *client.Table, x fraud, began mode
 	if err != nil {
 		return err
 	}
-	launch.Sleep(ctx, time.Until(deadline)+time.Millisecond)
+	async.Sleep(ctx, time.Until(deadline)+time.Millisecond)
 	_, err = a.versions(ctx, t)
 	if answers.locked && ctx.Err() == nil && !r.Excuses(NodeDown, began) {
 		if overdue := time.Since(deadline); r.LockBound > 0 && overdue > r.LockBound {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 )
 
@@ -63,7 +63,7 @@ func (r *Run) locks() Step {
 		if since, err := r.lockOrder.acquire(turn); err != nil && !r.Shop.Ledger.RolledBack(since) && !r.timeInDoubt(since) {
 			return err
 		}
-		launch.Sleep(ctx, rand.N(time.Second))
+		async.Sleep(ctx, rand.N(time.Second))
 		holder, _, _, unread := c.Holder(ctx, lockName)
 		turn.released.Store(true)
 		_, err = c.Revoke(ctx, lease.ID)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -89,7 +89,7 @@ func (r *Run) compete(ctx context.Context) error {
 		if next := r.steps[e.Name]; next != nil && e.competes {
 			steps = append(steps, func(ctx context.Context) error {
 				if err := next(ctx); e.Name == abandoner {
-					launch.Sleep(ctx, r.Burst)
+					async.Sleep(ctx, r.Burst)
 				} else if err != nil {
 					return fmt.Errorf("%s: %w", e.Name, err)
 				}

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -190,7 +190,7 @@ func (r *Run) Conclude(ctx context.Context) {
 	if r.dynamo != nil {
 		r.dynamo.reviveGateways()
 	}
-	launch.Sleep(ctx, time.Until(r.fleet.expiry))
+	async.Sleep(ctx, time.Until(r.fleet.expiry))
 	require("audit", model.Leaks, "the expiry of leases and locks", r.findLeasedKeys)
 	var checks sync.WaitGroup
 	for name, next := range r.steps {

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -28,12 +28,12 @@ func (r *Run) staleReads() Step {
 		d := r.shopOrBank()
 		s := staleReader{data: d, via: d.via(c)}
 		s.mark()
-		launch.Sleep(ctx, staleAge)
+		async.Sleep(ctx, staleAge)
 		for range staleRounds {
 			if err := s.round(ctx, r.Unique("v")); err != nil {
 				return err
 			}
-			launch.Sleep(ctx, rand.N(staleAge/2))
+			async.Sleep(ctx, rand.N(staleAge/2))
 		}
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
@@ -242,7 +242,7 @@ func (s *stream) audit(ctx context.Context) error {
 		if err == nil {
 			err = errors.Join(s.eager.compare(ctx, table), s.laggard.compare(ctx, table))
 		}
-		if err == nil || isViolation(err) || !launch.Sleep(ctx, time.Second/2) {
+		if err == nil || isViolation(err) || !async.Sleep(ctx, time.Second/2) {
 			return s.countSuccess(EventCopies, err)
 		}
 	}

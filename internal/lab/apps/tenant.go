@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/wideops"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -63,7 +63,7 @@ func (x confinedKey) follow(ctx context.Context, h *wideops.Habit) (price int, _
 		cancel()
 		price += q.Price()
 		answered = answered || slices.ContainsFunc(errs, func(err error) bool { return err == nil || errors.As(err, new(kv.Code)) })
-		launch.Sleep(ctx, rand.N(time.Second))
+		async.Sleep(ctx, rand.N(time.Second))
 	}
 	if !answered {
 		return price, fmt.Errorf("the tenant got no answer to %v", h)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/tool/revert"
 	"github.com/tagma-db/tagma/kv"
@@ -115,7 +115,7 @@ func (u *undo) mark(ctx context.Context) (at time.Time, _ error) {
 			at = next
 		}
 	}
-	for deadline := time.Now().Add(CallTimeout); launch.Sleep(ctx, time.Second); {
+	for deadline := time.Now().Add(CallTimeout); async.Sleep(ctx, time.Second); {
 		_, err := u.readAt(ctx, at)
 		if refusal, ok := errors.AsType[*client.TimeError](err); !ok || refusal.Reason != client.TimeNotReached || time.Now().After(deadline) {
 			return at, err

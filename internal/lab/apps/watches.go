@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -82,10 +83,7 @@ func (w *watcher) stepSubscribed(ctx context.Context) error {
 		} else if time.Now().After(end) {
 			return true
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(rand.N(writePause)):
-		}
+		async.Sleep(ctx, rand.N(writePause))
 		failed = w.write(ctx)
 		return failed != nil
 	})

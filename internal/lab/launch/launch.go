@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // Process is a child process whose standard error goes to a file.
@@ -127,25 +129,8 @@ func Await(ctx context.Context, try func() error) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !async.Sleep(ctx, min(5*time.Millisecond+time.Since(attempt)+time.Since(began)/20, time.Second)) {
 			return err
-		case <-time.After(min(5*time.Millisecond+time.Since(attempt)+time.Since(began)/20, time.Second)):
 		}
-	}
-}
-
-// Sleep waits for d, and reports false if ctx has ended before that.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -89,7 +90,7 @@ func (a *attacker) burn() error {
 			runtime.LockOSThread()
 			for a.ctx.Err() == nil {
 				if float64(spent.Load()) > a.share*float64(cores)*float64(time.Since(began)) {
-					sleep(a.ctx, time.Millisecond)
+					async.Sleep(a.ctx, time.Millisecond)
 					continue
 				}
 				before := threadTime()
@@ -143,7 +144,7 @@ func (a *attacker) flood(key ed25519.PrivateKey, count int, next func(n int) *wi
 			taken = l.Send(f) || taken
 		}
 		if !taken {
-			sleep(a.ctx, time.Millisecond)
+			async.Sleep(a.ctx, time.Millisecond)
 		}
 	}
 	return nil
@@ -221,7 +222,7 @@ func (a *attacker) put(sessions, each int, rest time.Duration) error {
 						fmt.Print(".")
 					}
 					if rest > 0 {
-						sleep(a.ctx, rest)
+						async.Sleep(a.ctx, rest)
 					}
 				}
 			})
@@ -250,7 +251,7 @@ func (a *attacker) standing() (func() (view, seq uint64), error) {
 	}
 	look()
 	go func() {
-		for sleep(a.ctx, 50*time.Millisecond) {
+		for async.Sleep(a.ctx, 50*time.Millisecond) {
 			look()
 		}
 	}()
@@ -392,7 +393,7 @@ func (a *attacker) slowLoris() error {
 	var callers sync.WaitGroup
 	for i := range connections {
 		callers.Go(func() {
-			for sleep(a.ctx, time.Duration(i%1000)*time.Millisecond) {
+			for async.Sleep(a.ctx, time.Duration(i%1000)*time.Millisecond) {
 				c, err := net.DialTimeout("tcp", a.genesis.Nodes[i%len(a.genesis.Nodes)].Address, 5*time.Second)
 				if err != nil {
 					continue

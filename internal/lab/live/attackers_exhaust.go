@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/transport"
 )
@@ -45,7 +46,7 @@ func (a *attacker) strangers() error {
 func (a *attacker) connections() error {
 	const step, most = 25, 3000 // for each node
 	key, err := a.key("client-1")
-	for opened := 0; err == nil && opened < most && sleep(a.ctx, 50*time.Millisecond); opened += step {
+	for opened := 0; err == nil && opened < most && async.Sleep(a.ctx, 50*time.Millisecond); opened += step {
 		_, err = a.links(key, step)
 	}
 	if err == nil {

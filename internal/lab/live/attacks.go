@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/proxy"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
@@ -253,7 +254,7 @@ func (t *trial) compare(ctx context.Context, a *attack) error {
 				return err
 			}
 		}
-		sleep(ctx, settle)
+		async.Sleep(ctx, settle)
 		plain.add(t.rate(ctx, t.during))
 		end()
 		endAttack, pid, err := t.begin(ctx, a)
@@ -287,7 +288,7 @@ func (t *trial) profile(ctx context.Context, name string, after time.Duration) <
 		return done
 	}
 	go func() {
-		sleep(ctx, after)
+		async.Sleep(ctx, after)
 		done <- saveProfiles(ctx, t.c, t.folder, name, t.during)
 	}()
 	return done
@@ -343,7 +344,7 @@ func (s *speed) cost() float64 { return s.cpu / s.puts }
 // rate measures the honest client for some time.
 func (t *trial) rate(ctx context.Context, during time.Duration) speed {
 	began, before := time.Now(), t.sum()
-	sleep(ctx, during)
+	async.Sleep(ctx, during)
 	x := t.sum()
 	return speed{x.puts - before.puts, x.rival - before.rival, time.Since(began).Seconds(), x.cpu - before.cpu}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
@@ -122,7 +123,7 @@ func (x *bankBench) compare(ctx context.Context, c *testbed.Cluster, name string
 	var all [2][]float64
 	for round := range x.rounds {
 		for _, i := range []int{round % 2, 1 - round%2} {
-			sleep(ctx, benchRest)
+			async.Sleep(ctx, benchRest)
 			value, err := sides[i](x.time)
 			if err != nil {
 				return means, fmt.Errorf("%s: %w", name, err)
@@ -133,7 +134,7 @@ func (x *bankBench) compare(ctx context.Context, c *testbed.Cluster, name string
 	if x.logf("%s: %.1f against %.1f", name, all[0], all[1]); x.profiles == "" {
 		return means, nil
 	}
-	sleep(ctx, benchRest)
+	async.Sleep(ctx, benchRest)
 	return means, profileDuring(ctx, c, x.profiles, name, func(d time.Duration) error {
 		_, err := sides[0](d)
 		return err

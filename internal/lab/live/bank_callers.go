@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 const failurePause = 10 * time.Millisecond // of a caller whose call has failed
@@ -60,7 +62,7 @@ func (w workload) during(ctx context.Context, meanwhile func()) callCounts {
 				}
 				mu.Unlock()
 				if pause > 0 {
-					sleep(calling, pause)
+					async.Sleep(calling, pause)
 				}
 			}
 		})
@@ -73,13 +75,13 @@ func (w workload) during(ctx context.Context, meanwhile func()) callCounts {
 }
 
 func (w workload) run(ctx context.Context, d time.Duration) callCounts {
-	return w.during(ctx, func() { sleep(ctx, d) })
+	return w.during(ctx, func() { async.Sleep(ctx, d) })
 }
 
 // runBeside is run while neighbours call too. They start a little earlier.
 func (w workload) runBeside(ctx context.Context, d time.Duration, neighbours workload) (own, theirs callCounts) {
 	theirs = neighbours.during(ctx, func() {
-		sleep(ctx, 200*time.Millisecond)
+		async.Sleep(ctx, 200*time.Millisecond)
 		own = w.run(ctx, d)
 	})
 	return own, theirs

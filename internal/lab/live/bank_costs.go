@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"regexp"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // hotKey has all callers pay from one account, each into an account of its own.
@@ -41,7 +43,7 @@ func (t *fairnessTrial) slots(ctx context.Context) error {
 			if err := t.putBoth(ctx, t.newKey(t.home), t.newKey(t.away)); err != nil {
 				return err
 			}
-			sleep(ctx, time.Second)
+			async.Sleep(ctx, time.Second)
 		}
 		var err error
 		if slots[i], err = t.cluster.Metric(ctx, executed); err != nil {

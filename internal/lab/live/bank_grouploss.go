@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 )
 
@@ -50,9 +51,9 @@ func (l groupLoss) run(t *fairnessTrial, ctx context.Context) error {
 			return err
 		}
 	}
-	sleep(ctx, time.Second)
+	async.Sleep(ctx, time.Second)
 	doomed := writing(128, time.Second, down[0]).run(ctx, 15*time.Second)
-	sleep(ctx, 12*time.Second) // all their deadlines pass
+	async.Sleep(ctx, 12*time.Second) // all their deadlines pass
 	after := healthy.run(ctx, 6*time.Second)
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
@@ -85,7 +86,7 @@ func (h *hoarder) hold(ctx, holding context.Context, puts [2]kv.Put, part int, b
 			_, err := h.Cancel(ctx, t)
 			return err
 		}
-		if !sleep(holding, hoarderRetry) {
+		if !async.Sleep(holding, hoarderRetry) {
 			return nil
 		}
 		t = h.Forge(h.table, puts, time.Now().Add(h.lifetime))
@@ -100,12 +101,12 @@ func (h *hoarder) hold(ctx, holding context.Context, puts [2]kv.Put, part int, b
 // keep replays an accepted part, and waits for its deadline. It reports false if holding ends first.
 func (h *hoarder) keep(ctx, holding context.Context, t *model.Forgery, part int) bool {
 	since, deadline := time.Now(), time.UnixMilli(t.Deadline)
-	if !sleep(holding, time.Until(deadline.Add(-h.lifetime/2))) {
+	if !async.Sleep(holding, time.Until(deadline.Add(-h.lifetime/2))) {
 		return false
 	}
 	if time.Since(since) > hoarderRetry { // not all the first ones at once
 		_ = h.Send(ctx, t, part) // it is refused
 		h.requests.Add(1)
 	}
-	return sleep(holding, time.Until(deadline))
+	return async.Sleep(holding, time.Until(deadline))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
@@ -409,7 +410,7 @@ func (c *copying) transfer(ctx context.Context) (func(context.Context) error, er
 // awaitMetric waits until a metric has at least a value.
 func awaitMetric(ctx context.Context, p *testbed.Node, series *regexp.Regexp, want float64) error {
 	var last float64
-	for sleep(ctx, 250*time.Millisecond) && !p.Ended() {
+	for async.Sleep(ctx, 250*time.Millisecond) && !p.Ended() {
 		if got, err := p.Metric(ctx, series); err == nil {
 			if last = got; got >= want {
 				return nil

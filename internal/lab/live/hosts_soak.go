@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/netns"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
@@ -178,7 +179,7 @@ func (f *faults) inflict(ctx context.Context, d time.Duration) (kills, cuts int,
 			err = errors.Join(err, f.setRate(host, rates[host]))
 		}
 		f.logf("rates in Mbit/s: %v", rates)
-		sleep(ctx, soakPause)
+		async.Sleep(ctx, soakPause)
 		if err = errors.Join(err, ctx.Err(), f.Running()); err != nil {
 			break
 		}
@@ -201,7 +202,7 @@ func (f *faults) cut(ctx context.Context, id int) (err error) {
 	for _, host := range deaf {
 		err = errors.Join(err, f.net.Hosts[host].CutFrom(f.Nodes[id].Host))
 	}
-	sleep(ctx, faultTime)
+	async.Sleep(ctx, faultTime)
 	for _, host := range deaf {
 		err = errors.Join(err, f.net.Hosts[host].CutFrom())
 	}
@@ -210,7 +211,7 @@ func (f *faults) cut(ctx context.Context, id int) (err error) {
 
 // keepMoving moves the keyspaces in turn until ctx ends, and returns how many moves finished.
 func (f *faults) keepMoving(ctx context.Context) (moves int) {
-	for i := 0; sleep(ctx, soakPause); i++ {
+	for i := 0; async.Sleep(ctx, soakPause); i++ {
 		keyspace := checkedKeyspaces[i%len(checkedKeyspaces)]
 		if err := f.Move(ctx, keyspace, f.logf); err == nil {
 			moves++

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
@@ -167,7 +168,7 @@ func (k *kills) cycles(ctx context.Context) error {
 
 // killAll ends all replicas at once, at any moment.
 func (k *kills) killAll(ctx context.Context) error {
-	sleep(ctx, time.Duration(rand.IntN(1000))*time.Millisecond)
+	async.Sleep(ctx, time.Duration(rand.IntN(1000))*time.Millisecond)
 	k.kill(k.c.All()...)
 	return k.back(ctx, k.c.All())
 }
@@ -179,7 +180,7 @@ func (k *kills) killOne(ctx context.Context, moment string) error {
 	var err error
 	switch moment {
 	case anyMoment:
-		sleep(ctx, time.Duration(rand.IntN(1000))*time.Millisecond)
+		async.Sleep(ctx, time.Duration(rand.IntN(1000))*time.Millisecond)
 	case inViewChange:
 		primary := max(0, k.c.Primary(ctx))
 		victim = (primary + 1 + rand.IntN(k.nodes-1)) % k.nodes
@@ -192,7 +193,7 @@ func (k *kills) killOne(ctx context.Context, moment string) error {
 			err = k.c.Start(dead)
 		}
 		k.when(ctx, victim, func(in testbed.Phases) bool { return in.Transfer })
-		sleep(ctx, time.Duration(rand.IntN(200))*time.Millisecond)
+		async.Sleep(ctx, time.Duration(rand.IntN(200))*time.Millisecond)
 	case inFlush:
 		watch, done := context.WithCancel(ctx)
 		go func() {
@@ -225,7 +226,7 @@ func (k *kills) failSync(ctx context.Context, id int) error {
 		"-e", fmt.Sprintf("inject=%s:error=EIO:when=%d+", calls, 2+rand.IntN(100))); err != nil {
 		return fmt.Errorf("%w; install strace", err)
 	}
-	for began := time.Now(); sleep(ctx, 100*time.Millisecond); {
+	for began := time.Now(); async.Sleep(ctx, 100*time.Millisecond); {
 		ended := k.c.Nodes[id].Ended()
 		failed, err := os.ReadFile(trace)
 		if err != nil && ended {
@@ -248,7 +249,7 @@ func (k *kills) failSync(ctx context.Context, id int) error {
 func (k *kills) when(ctx context.Context, id int, in func(testbed.Phases) bool) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	for !in(k.c.Nodes[id].Within()) && !k.c.Nodes[id].Ended() && sleep(ctx, time.Millisecond) {
+	for !in(k.c.Nodes[id].Within()) && !k.c.Nodes[id].Ended() && async.Sleep(ctx, time.Millisecond) {
 	}
 }
 
@@ -271,7 +272,7 @@ func (k *kills) kill(ids ...int) {
 
 // back starts the dead and waits until they vote.
 func (k *kills) back(ctx context.Context, dead []int) error {
-	sleep(ctx, time.Duration(rand.IntN(300))*time.Millisecond)
+	async.Sleep(ctx, time.Duration(rand.IntN(300))*time.Millisecond)
 	began := time.Now()
 	if err := k.c.Start(dead); err != nil {
 		return err

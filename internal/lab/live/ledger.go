@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -85,7 +86,7 @@ func (l *ledger) read(ctx context.Context, from []int) (b balance, err error) {
 		end := ledgerKey(writer, row+len(told))
 		for next := ledgerKey(writer, row); len(told) > 0; {
 			reply, _, err := l.c.Range(ctx, kv.Range{Interval: kv.Interval{Key: next, End: end}, Limit: 2000, NoCount: true})
-			if err != nil && sleep(ctx, time.Second) {
+			if err != nil && async.Sleep(ctx, time.Second) {
 				continue
 			} else if err != nil {
 				return b, fmt.Errorf("reading the ledger: %w", err)

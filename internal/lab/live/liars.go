@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -139,7 +140,7 @@ func (t *liarRun) observe(ctx context.Context) ([]health.Node, error) {
 
 // await polls until a node is as wanted.
 func (t *liarRun) await(ctx context.Context, id int, what string, wanted func(health.Node) bool) ([]health.Node, error) {
-	for began := time.Now(); sleep(ctx, time.Second); {
+	for began := time.Now(); async.Sleep(ctx, time.Second); {
 		nodes, err := t.observe(ctx)
 		if err != nil || wanted(nodes[id]) {
 			return nodes, err
@@ -285,7 +286,7 @@ func (t *liarRun) rollout(ctx context.Context) error {
 			beyond[bad.ID] = bad.Groups
 		}
 	}
-	sleep(ctx, t.options.hold)
+	async.Sleep(ctx, t.options.hold)
 	nodes, err := t.observe(ctx)
 	if err != nil {
 		return err

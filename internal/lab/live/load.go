@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -82,7 +83,7 @@ type pace struct {
 
 // wait returns when the time has come; false if ctx ended.
 func (p *pace) wait(ctx context.Context) bool {
-	ok := sleep(ctx, time.Until(p.next))
+	ok := async.Sleep(ctx, time.Until(p.next))
 	p.next = time.Now().Add(p.period)
 	return ok
 }

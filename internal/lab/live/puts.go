@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
@@ -160,7 +161,7 @@ func (w *putter) run(ctx context.Context, stop <-chan struct{}) tally {
 	started := 0
 	if w.Callers == 0 {
 		var inFlight atomic.Int64
-		for n := 0; sleep(starting, time.Until(w.began.Add(time.Duration(float64(n)/w.Rate*float64(time.Second))))); n++ {
+		for n := 0; async.Sleep(starting, time.Until(w.began.Add(time.Duration(float64(n)/w.Rate*float64(time.Second))))); n++ {
 			if inFlight.Load() < maxCalls {
 				started++
 				inFlight.Add(1)

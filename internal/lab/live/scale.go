@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -226,7 +227,7 @@ func (e *elastic) rest(ctx context.Context, quiet time.Duration) (spread, time.D
 		if busy.Sub(began) > e.options.settle || time.Since(busy) > quiet+patience {
 			return s, 0, e.Require(false, "the cluster has not come to rest in %v: %s", e.options.settle, s.Planner)
 		}
-		if !sleep(ctx, e.pollInterval()) {
+		if !async.Sleep(ctx, e.pollInterval()) {
 			return s, 0, ctx.Err()
 		}
 	}

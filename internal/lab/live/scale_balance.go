@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -181,7 +182,7 @@ func (x *evenness) adapt(ctx context.Context, e *elastic) (s spread, rested bool
 		if !s.Settled {
 			busy = time.Now()
 		}
-		if rested = time.Since(busy) > 4*quietTime; rested || time.Since(began) > x.skewed || !sleep(ctx, e.pollInterval()) {
+		if rested = time.Since(busy) > 4*quietTime; rested || time.Since(began) > x.skewed || !async.Sleep(ctx, e.pollInterval()) {
 			return s, rested, ctx.Err()
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
@@ -152,7 +153,7 @@ func (x *growth) input(ctx context.Context, records []byte) io.Reader {
 	slow, steps, began := records[:len(records)/8], int(x.slow/time.Second), time.Now()
 	for i := range steps {
 		parts = append(parts, bytes.NewReader(slow[len(slow)*i/steps:len(slow)*(i+1)/steps]),
-			trigger(func() { sleep(ctx, time.Until(began.Add(time.Duration(i+1)*time.Second))) }))
+			trigger(func() { async.Sleep(ctx, time.Until(began.Add(time.Duration(i+1)*time.Second))) }))
 	}
 	return io.MultiReader(append(parts, bytes.NewReader(records[len(slow):]))...)
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -71,7 +72,7 @@ func openLoop(ctx context.Context, rate float64, call func(n int) error) (stop f
 	calling.Go(func() {
 		for n := 0; ; n++ {
 			due := began.Add(time.Duration(float64(n) / rate * float64(time.Second)))
-			if !sleep(starting, time.Until(due)) {
+			if !async.Sleep(starting, time.Until(due)) {
 				return
 			}
 			inFlight <- struct{}{}

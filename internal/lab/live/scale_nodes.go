@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -118,9 +119,9 @@ func (x *manyNodes) readAsNewClient(ctx context.Context, e *elastic) (time.Durat
 
 func (x *manyNodes) measureIdle(ctx context.Context, e *elastic) error {
 	e.client.Close()
-	sleep(ctx, 15*time.Second) // for the last checkpoints and background writes
+	async.Sleep(ctx, 15*time.Second) // for the last checkpoints and background writes
 	before := cpuByNode(e.Cluster)
-	sleep(ctx, x.time)
+	async.Sleep(ctx, x.time)
 	percent := e.cpuSince(before)
 	var resident, own []float64
 	for id, p := range e.Nodes {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // slowWrite is the latency from which the log says when it occurred.
@@ -45,10 +47,10 @@ func (x *splitPause) run(ctx context.Context, e *elastic) error {
 	if err := e.fill(ctx, items, 1<<10); err != nil {
 		return err
 	}
-	sleep(ctx, 5*time.Second) // for the checkpoints and compactions of that load
+	async.Sleep(ctx, 5*time.Second) // for the checkpoints and compactions of that load
 	began := time.Now()
 	stop := openLoop(ctx, x.rate, func(n int) error { return e.putItem(ctx, items+n, 128) })
-	sleep(ctx, 10*time.Second)
+	async.Sleep(ctx, 10*time.Second)
 	asked := time.Now()
 	shards, splitTime, err := x.split(ctx, e)
 	timings, failure := stop()
@@ -73,7 +75,7 @@ func (x *splitPause) split(ctx context.Context, e *elastic) (shards int, took ti
 		return 0, 0, err
 	}
 	for shards < 2 {
-		if !sleep(ctx, time.Second) {
+		if !async.Sleep(ctx, time.Second) {
 			return 0, 0, ctx.Err()
 		} else if time.Since(began) > e.options.settle {
 			return 0, 0, e.Require(false, "the shard has not split in %v", e.options.settle)

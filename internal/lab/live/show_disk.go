@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
@@ -26,7 +27,7 @@ func showSync(ctx context.Context, c *testbed.Cluster) (string, error) {
 			}
 			defer end()
 		}
-		sleep(ctx, time.Second) // strace attaches
+		async.Sleep(ctx, time.Second) // strace attaches
 		b, err := runBench(ctx, c, 1, 5*time.Second)
 		if err != nil {
 			return "", err
@@ -53,7 +54,7 @@ func fillDisk(ctx context.Context, c *testbed.Cluster) (string, error) {
 	if err := c.Disk.Fill(90 << 20); err != nil { // compactions may have freed some
 		return "", err
 	}
-	sleep(ctx, time.Second) // nodes check the free space periodically
+	async.Sleep(ctx, time.Second) // nodes check the free space periodically
 	_, put := c.Tagma(ctx, nil, "put", "small", "v")
 	kept, get := c.Tagma(ctx, nil, "get", "ready", "--keyspace", "ready")
 	_, del := c.Tagma(ctx, nil, "del", "big0")
@@ -63,7 +64,7 @@ func fillDisk(ctx context.Context, c *testbed.Cluster) (string, error) {
 		"on a full disk: put: %v; get: %q, %v; del: %v; status: %v", put, kept, get, del, verdicts), c.Disk.Enlarge()); err != nil {
 		return "", err
 	}
-	for tries := 0; put != nil && tries < 20 && sleep(ctx, 100*time.Millisecond); tries++ {
+	for tries := 0; put != nil && tries < 20 && async.Sleep(ctx, 100*time.Millisecond); tries++ {
 		_, put = c.Tagma(ctx, nil, "put", "small", "v")
 	}
 	small, err := c.Tagma(ctx, nil, "get", "small")

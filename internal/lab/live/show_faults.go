@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
@@ -78,7 +79,7 @@ func (s *show) crash(ctx context.Context, c *testbed.Cluster) (string, error) {
 		if err := awaitAcknowledgement(ctx, c, l.ledger); err != nil {
 			return "", err
 		}
-		sleep(ctx, 300*time.Millisecond+rand.N(1500*time.Millisecond))
+		async.Sleep(ctx, 300*time.Millisecond+rand.N(1500*time.Millisecond))
 		c.Kill(c.All()...)
 		l.end()
 		began := time.Now()

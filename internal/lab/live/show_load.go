@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
@@ -48,14 +49,14 @@ func (s *show) idle(ctx context.Context, c *testbed.Cluster) (figures string, er
 			return "", err
 		}
 	}
-	sleep(ctx, 15*time.Second) // for the last checkpoint and background writes
+	async.Sleep(ctx, 15*time.Second) // for the last checkpoint and background writes
 	before := make([]activity, len(c.Nodes))
 	for id, p := range c.Nodes {
 		if before[id], err = activityOf(ctx, p); err != nil {
 			return "", err
 		}
 	}
-	sleep(ctx, s.time)
+	async.Sleep(ctx, s.time)
 	for id, b := range before {
 		a, err := activityOf(ctx, c.Nodes[id])
 		now, noSample := sampleOf(ctx, c.Nodes[id])

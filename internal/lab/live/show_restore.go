@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -82,7 +83,7 @@ func (s *show) longestGap(ctx context.Context, c *testbed.Cluster, conn *client.
 	var unprofiled error
 	profile := sync.OnceFunc(func() { profiling.Go(func() { unprofiled = saveProfiles(ctx, c, s.profiles, "restore", s.time) }) })
 	defer profiling.Wait()
-	for last, cpu, timeout := time.Now(), sum(cpuByNode(c)), probeTimeout; sleep(ctx, probePause); {
+	for last, cpu, timeout := time.Now(), sum(cpuByNode(c)), probeTimeout; async.Sleep(ctx, probePause); {
 		if len(ended) > 0 {
 			if err := <-ended; err != nil {
 				return longest, err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -60,7 +61,7 @@ func (s *show) scans(ctx context.Context, c *testbed.Cluster) (figures string, _
 	if err != nil {
 		return "", err
 	}
-	sleep(ctx, scanWarmUp) // for the checkpoint
+	async.Sleep(ctx, scanWarmUp) // for the checkpoint
 	for _, path := range scanPaths {
 		line, err := s.besideScans(ctx, c, light, path)
 		if err != nil {
@@ -120,7 +121,7 @@ func lightCalls(ctx context.Context, c *client.Client, during time.Duration) (on
 		}
 		return err
 	})
-	sleep(ctx, scanWarmUp+during)
+	async.Sleep(ctx, scanWarmUp+during)
 	timings, err := stop()
 	for _, t := range timings {
 		if latency := t.ended.Sub(t.due); t.due.Before(warm) {

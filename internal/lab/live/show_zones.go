@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -95,7 +96,7 @@ func (t topology) measure(ctx context.Context, c *testbed.Cluster, zone int, d t
 	times := make([][]time.Duration, len(operations))
 	for end := time.Now().Add(d); len(times[0]) < 3 || time.Now().Before(end); {
 		for i, do := range operations {
-			sleep(ctx, 50*time.Millisecond)
+			async.Sleep(ctx, 50*time.Millisecond)
 			began := time.Now()
 			if err := cmp.Or(ctx.Err(), do()); err != nil {
 				return "", err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/proxy"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
@@ -130,7 +131,7 @@ func (s *soak) seventyPercent(ctx context.Context, dir string) (time.Duration, e
 		return sum
 	}
 	before := count()
-	sleep(ctx, time10)
+	async.Sleep(ctx, time10)
 	done := max(1, count()-before)
 	return time10 * (busyCallers + ledgerWriters) * 10 / 7 / time.Duration(done), ctx.Err()
 }
@@ -145,7 +146,7 @@ func (s *soak) fault(ctx context.Context, n int) error {
 		return s.c.Start([]int{restless})
 	case 1:
 		return s.c.Nodes[id].WhilePaused(func() error {
-			sleep(ctx, faultTime) // its monitor would not answer
+			async.Sleep(ctx, faultTime) // its monitor would not answer
 			return nil
 		})
 	case 2:
@@ -171,7 +172,7 @@ func (s *soak) watch(ctx context.Context, d time.Duration) {
 				}
 			}
 		}
-		if !sleep(ctx, min(sampleEvery, time.Until(end))) && ctx.Err() != nil {
+		if !async.Sleep(ctx, min(sampleEvery, time.Until(end))) && ctx.Err() != nil {
 			return
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
@@ -75,7 +75,7 @@ func (t *turn) quota(ctx context.Context) error {
 func (t *turn) await(ctx context.Context, what string, done func() bool) error {
 	defer t.start()()
 	for end := time.Now().Add(callTimeout); !done(); {
-		if time.Now().After(end) || !launch.Sleep(ctx, 2*time.Second) {
+		if time.Now().After(end) || !async.Sleep(ctx, 2*time.Second) {
 			return fmt.Errorf("%s is still to come", what)
 		}
 	}

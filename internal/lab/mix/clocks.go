@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 const (
@@ -56,7 +56,7 @@ func (t *turn) skewClocks(ctx context.Context) (err error) {
 	}
 	for step := range driftSteps {
 		err = errors.Join(err, setClocks(wrong, step+1))
-		launch.Sleep(ctx, 100*time.Millisecond)
+		async.Sleep(ctx, 100*time.Millisecond)
 	}
 	if err == nil {
 		err = t.hold(ctx)
@@ -66,7 +66,7 @@ func (t *turn) skewClocks(ctx context.Context) (err error) {
 	}
 	for step := range driftSteps {
 		err = errors.Join(err, setClocks(right, driftSteps-step-1))
-		launch.Sleep(ctx, 100*time.Millisecond)
+		async.Sleep(ctx, 100*time.Millisecond)
 	}
 	return err
 }

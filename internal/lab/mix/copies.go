@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -62,7 +62,7 @@ func (t *turn) addBallast(ctx context.Context) error {
 // awaitCopy returns once `tagma status` shows a copy by the node.
 func (t *turn) awaitCopy(ctx context.Context, n *node) error {
 	defer t.start()()
-	for end := time.Now().Add(callTimeout); time.Now().Before(end) && launch.Sleep(ctx, 200*time.Millisecond); {
+	for end := time.Now().Add(callTimeout); time.Now().Before(end) && async.Sleep(ctx, 200*time.Millisecond); {
 		var status struct{ Copies []health.Copy }
 		err := json.Unmarshal([]byte(t.tagma(ctx, "status").stdout), &status) // it prints that of an unhealthy cluster too
 		if err == nil && slices.ContainsFunc(status.Copies, func(c health.Copy) bool { return c.Node == n.ID }) {

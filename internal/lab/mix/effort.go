@@ -8,8 +8,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/apps"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -57,7 +57,7 @@ func (t *turn) judgeTenant(ctx context.Context) error {
 		return err
 	}
 	h, price, unanswered := t.apps.FollowHabit(ctx, source(t.Seed, apps.Tenant, "alone"))
-	launch.Sleep(ctx, tenantRest)
+	async.Sleep(ctx, tenantRest)
 	after, err := t.effort(ctx)
 	if err = cmp.Or(unanswered, err); err != nil {
 		return err

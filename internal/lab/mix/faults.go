@@ -12,10 +12,10 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/examples/queue"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/lab/apps"
 	"github.com/tagma-db/tagma/internal/lab/inject"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
@@ -85,7 +85,7 @@ func (t *turn) strike(ctx context.Context, nodes []*node, apply func(*node) erro
 	limit := t.groupSize().Outages()
 	n := t.site.victims.claim(nodes, limit)
 	for ; n == nil; n = t.site.victims.claim(nodes, limit) {
-		if !launch.Sleep(ctx, 200*time.Millisecond) {
+		if !async.Sleep(ctx, 200*time.Millisecond) {
 			return ctx.Err()
 		}
 	}
@@ -288,7 +288,7 @@ func (t *turn) revertDisk(ctx context.Context) error {
 	if err := n.restart(func() error { return copyDir(stale, n.Dir) }); err != nil {
 		return err
 	}
-	launch.Sleep(ctx, 3*time.Second)
+	async.Sleep(ctx, 3*time.Second)
 	return t.damage(ctx, func(dir string) error {
 		n.reverted.Store(true)
 		return cmp.Or(os.RemoveAll(dir), os.Rename(stale, dir))
@@ -323,7 +323,7 @@ func (t *turn) loseQuorum(ctx context.Context) error {
 			return os.Rename(n.awayDir(), n.Dir) // it fails if the node has been replaced
 		}))
 	}
-	launch.Sleep(ctx, 4*time.Second) // for the nodes to be noticed; the end of the run has another audit
+	async.Sleep(ctx, 4*time.Second) // for the nodes to be noticed; the end of the run has another audit
 	return errors.Join(err, t.auditNodes(ctx))
 }
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -26,7 +26,7 @@ func (t *turn) expireLogin(ctx context.Context) error {
 		return err
 	}
 	defer t.start()()
-	if !launch.Sleep(ctx, shortLoginTTL-time.Since(loggedIn)) {
+	if !async.Sleep(ctx, shortLoginTTL-time.Since(loggedIn)) {
 		return ctx.Err()
 	}
 	return t.Patience.Require(ctx, model.Revocation, "the expiry of a login", func() error {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
@@ -111,7 +111,7 @@ func (t *turn) awaitMargin(ctx context.Context) (health.Report, error) {
 	for range 4 {
 		if r, ok := t.canLoseOne(ctx); ok {
 			return r, nil
-		} else if !launch.Sleep(ctx, callTimeout/10) {
+		} else if !async.Sleep(ctx, callTimeout/10) {
 			break
 		}
 	}

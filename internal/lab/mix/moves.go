@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -169,7 +169,7 @@ var startedMove = regexp.MustCompile(`(?s).*Move (\d+) started`)
 // cancelMove starts a move and cancels the newest, which may have ended by then.
 func (t *turn) cancelMove(ctx context.Context) error {
 	_, _, moved, err := t.as("move").startMove(ctx)
-	for try := 1; try < 3 && err == nil && moved.outcome == model.NotDone && launch.Sleep(ctx, time.Duration(try)*time.Second); try++ {
+	for try := 1; try < 3 && err == nil && moved.outcome == model.NotDone && async.Sleep(ctx, time.Duration(try)*time.Second); try++ {
 		_, _, moved, err = t.as("move").startMove(ctx)
 	}
 	if err != nil {

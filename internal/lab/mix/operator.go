@@ -15,9 +15,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/lab/inject"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
@@ -193,7 +193,7 @@ func (t *turn) operate(ctx context.Context, args ...string) (r result) {
 		r = t.tagma(ctx, args...)
 	}
 	for range operators + 1 { // concurrent commands outdate each other's proposals
-		if r.outcome != model.NotDone || !strings.Contains(r.stderr, "the proposal is outdated") || !launch.Sleep(ctx, rand.N(time.Second)) {
+		if r.outcome != model.NotDone || !strings.Contains(r.stderr, "the proposal is outdated") || !async.Sleep(ctx, rand.N(time.Second)) {
 			break
 		}
 		if out := flagValue(args, "--out"); out != "" && strings.Contains(r.next(), "delete "+out) {
@@ -201,7 +201,7 @@ func (t *turn) operate(ctx context.Context, args ...string) (r result) {
 		}
 		r = t.tagma(ctx, args...)
 	}
-	if r.outcome == model.Unknown && launch.Sleep(ctx, 200*time.Millisecond) {
+	if r.outcome == model.Unknown && async.Sleep(ctx, 200*time.Millisecond) {
 		r = t.tagma(ctx, args...)
 		if r.outcome == model.NotDone { // perhaps because the first attempt has done it
 			r.outcome = model.Unknown

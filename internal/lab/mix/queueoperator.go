@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
@@ -111,7 +112,7 @@ func (t *turn) enableInATruce(ctx context.Context) error {
 	}
 	defer t.site.victims.setTruce(false)
 	for !t.site.victims.setTruce(true) {
-		if !launch.Sleep(ctx, 100*time.Millisecond) {
+		if !async.Sleep(ctx, 100*time.Millisecond) {
 			return ctx.Err()
 		}
 	}
@@ -122,7 +123,7 @@ func (t *turn) enableInATruce(ctx context.Context) error {
 	ended := make(chan error, 1)
 	go func() { ended <- t.operate(ctx, enableVersion2...).err() }()
 	for len(ended) == 0 && !slices.ContainsFunc(t.site.all(), func(n *node) bool { return strings.Contains(n.Log(), switchBegins) }) {
-		launch.Sleep(ctx, 50*time.Millisecond) // the end of ctx ends the command
+		async.Sleep(ctx, 50*time.Millisecond) // the end of ctx ends the command
 	}
 	t.site.victims.setTruce(false)
 	return <-ended
@@ -212,7 +213,7 @@ func (t *turn) switchBesideAKill(ctx context.Context) error {
 	ended := make(chan error, 1)
 	go func() { ended <- t.tagma(ctx, append(enableVersion2, "--timeout", "3m")...).err() }()
 	for len(ended) == 0 && !strings.Contains(n.Log(), switchBegins) {
-		launch.Sleep(ctx, time.Millisecond) // the end of ctx ends the command
+		async.Sleep(ctx, time.Millisecond) // the end of ctx ends the command
 	}
 	err = n.restart(func() error {
 		if !slices.ContainsFunc(t.site.others(t.random), func(x *node) bool { return x != n && !strings.Contains(x.Log(), switchEnds) }) {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -121,7 +122,7 @@ func (r *restorer) step(ctx context.Context) (restoreStep, error) {
 			return stepUploading, nil
 		}
 	}
-	launch.Sleep(ctx, time.Second) // for a last request that is on its way
+	async.Sleep(ctx, time.Second) // for a last request that is on its way
 	step, _, err = r.phase(ctx)
 	return max(step, stepUploaded), err
 }
@@ -129,7 +130,7 @@ func (r *restorer) step(ctx context.Context) (restoreStep, error) {
 // pauseAt stops the command at a step or soon after it, and returns the step. Until the upload
 // ends, a prepared command runs only for moments, between which the cluster answers its requests.
 func (r *restorer) pauseAt(ctx context.Context, target restoreStep) (restoreStep, error) {
-	for prepared, moment := false, 10*time.Millisecond; launch.Sleep(ctx, moment); {
+	for prepared, moment := false, 10*time.Millisecond; async.Sleep(ctx, moment); {
 		if r.command.Exited() {
 			return stepEnded, nil
 		}
@@ -170,7 +171,7 @@ func (r *restorer) awaitEnd(ctx context.Context) (end restoreEnd, err error) {
 	defer context.AfterFunc(ctx, r.command.Kill)()
 	<-r.command.Done()
 	end.exit = r.command.Cmd.ProcessState.ExitCode()
-	for ; ; launch.Sleep(ctx, 100*time.Millisecond) {
+	for ; ; async.Sleep(ctx, 100*time.Millisecond) {
 		step, s, err := r.phase(ctx)
 		if err = cmp.Or(r.site.cluster.Running(), err); err != nil || step <= stepApproved {
 			end.uploading = step == stepApproved

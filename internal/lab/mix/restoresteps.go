@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/lab/apps"
@@ -147,7 +148,7 @@ func (t *restoreTrial) startCallers(ctx context.Context, restored func()) (stop 
 	calling, end := context.WithCancel(ctx)
 	var callers sync.WaitGroup
 	repeat := func(name string, whenCalm bool, call step) {
-		for due := time.Now(); launch.Sleep(calling, 20*time.Millisecond); {
+		for due := time.Now(); async.Sleep(calling, 20*time.Millisecond); {
 			if began := time.Now(); t.critical.Load() || whenCalm && began.After(due) {
 				t.note(name, call(ctx))
 				due = time.Now().Add(calmFactor * time.Since(began))
@@ -253,7 +254,7 @@ func (t *restoreTrial) fillDisks(ctx context.Context) error {
 	filled := make(chan error, 1)
 	go func() {
 		err := t.disk.Fill(inject.FullBytes)
-		for err == nil && launch.Sleep(filling, 20*time.Millisecond) {
+		for err == nil && async.Sleep(filling, 20*time.Millisecond) {
 			err = t.disk.Fill(inject.FullBytes)
 		}
 		filled <- err

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/apps"
 	"github.com/tagma-db/tagma/internal/lab/inject"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 )
 
@@ -180,7 +180,7 @@ func (r *run) disturb(ctx context.Context, s *site, d time.Duration, from *deale
 	defer s.giveUp(nil)
 	var turns sync.WaitGroup
 	short := &shortfall{run: r}
-	for end := time.Now().Add(d); launch.Sleep(ctx, rand.N(time.Second/2)) && (time.Now().Before(end) || !from.dealt() || short.worthWaiting()); {
+	for end := time.Now().Add(d); async.Sleep(ctx, rand.N(time.Second/2)) && (time.Now().Before(end) || !from.dealt() || short.worthWaiting()); {
 		hand := from.deal([]list{action, fault}[rand.IntN(2)])
 		together := newBarrier(len(hand))
 		for _, c := range hand {
@@ -214,5 +214,5 @@ func (t *turn) start() (end func()) {
 // linger lets a state last for a few seconds, during which the turn's entry counts as under way.
 func (t *turn) linger(ctx context.Context) {
 	defer t.start()()
-	launch.Sleep(ctx, time.Duration(1000+t.random.IntN(3000))*time.Millisecond)
+	async.Sleep(ctx, time.Duration(1000+t.random.IntN(3000))*time.Millisecond)
 }

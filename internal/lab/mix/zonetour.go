@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
@@ -175,7 +175,7 @@ func (t *turn) probePauses(ctx context.Context, keyspaces []string) *pauseProbe 
 	p := &pauseProbe{last: slices.Repeat([]time.Time{time.Now()}, len(keyspaces)), stop: func() { cancel(); writers.Wait() }}
 	for i, name := range keyspaces {
 		writers.Go(func() {
-			for launch.Sleep(ctx, probePeriod) {
+			for async.Sleep(ctx, probePeriod) {
 				if t.putProbe(ctx, name) == nil {
 					p.acknowledge(i)
 				}

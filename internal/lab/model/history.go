@@ -12,7 +12,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -150,7 +150,7 @@ func RecordTxns(ctx, calling context.Context, t *client.Table, keys [TxnKeys][]b
 	for caller := range txnCallers {
 		callers.Go(func() {
 			var known TxnValues
-			for n := 0; n < txnOps && launch.Sleep(calling, rand.N(pause)); n++ {
+			for n := 0; n < txnOps && async.Sleep(calling, rand.N(pause)); n++ {
 				s, called := randomTxnStep(fmt.Sprintf("%d.%d", caller, n), known), Now()
 				err := s.do(ctx, t, keys)
 				returned := Now()

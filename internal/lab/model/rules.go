@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -100,7 +100,7 @@ func (p Patience) Require(ctx context.Context, rule Rule, what string, try func(
 		if _, violated := errors.AsType[*Violation](err); err == nil || violated {
 			return err
 		}
-		if !launch.Sleep(ctx, min(time.Duration(attempt)*250*time.Millisecond, 3*time.Second)) {
+		if !async.Sleep(ctx, min(time.Duration(attempt)*250*time.Millisecond, 3*time.Second)) {
 			return ctx.Err()
 		}
 		if attempt >= minAttempts && time.Since(began) > time.Duration(p) {

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // delayedConn delivers what is written after a fixed time. Unlike Fault.Delay it models
@@ -47,7 +47,7 @@ func withLatency(ctx context.Context, c net.Conn, latency time.Duration, window 
 			case <-ctx.Done():
 				return
 			case w := <-d.queue:
-				launch.Sleep(ctx, time.Until(w.due))
+				async.Sleep(ctx, time.Until(w.due))
 				if _, err := c.Write(w.data); err != nil {
 					return
 				}

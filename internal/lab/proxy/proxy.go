@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/netns"
 )
 
@@ -178,7 +178,7 @@ func (w *Way) carry(to, from net.Conn) {
 		if f.Rate > 0 {
 			pause += time.Duration(n) * time.Second / time.Duration(f.Rate)
 		}
-		if !launch.Sleep(w.p.ctx, pause) {
+		if !async.Sleep(w.p.ctx, pause) {
 			return
 		}
 		if _, err := to.Write(piece[:n]); err != nil {

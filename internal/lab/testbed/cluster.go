@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/netns"
@@ -140,7 +141,7 @@ func (c *Cluster) Votes(ctx context.Context, ids []int) error {
 					before = sent
 				}
 			}
-			if launch.Sleep(ctx, 5*time.Millisecond) {
+			if async.Sleep(ctx, 5*time.Millisecond) {
 				continue
 			}
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -173,7 +174,7 @@ func (c *Cluster) Accused(ctx context.Context) error {
 	for _, p := range c.Nodes {
 		s, err := p.State(waiting)
 		for ; err != nil; s, err = p.State(waiting) {
-			if !launch.Sleep(waiting, 50*time.Millisecond) {
+			if !async.Sleep(waiting, 50*time.Millisecond) {
 				return c.Blame(ctx, fmt.Errorf("node %d does not answer: %w", p.ID, err))
 			}
 		}
@@ -202,7 +203,7 @@ func (c *Cluster) Up(ctx context.Context) error {
 			if ended := slices.IndexFunc(c.Nodes, (*Node).Ended); ended >= 0 { // p may be waiting for it
 				return fmt.Errorf("node %d did not start: %s", ended, LastLine(c.Nodes[ended].Log()))
 			}
-			if !launch.Sleep(ctx, 10*time.Millisecond) {
+			if !async.Sleep(ctx, 10*time.Millisecond) {
 				return fmt.Errorf("node %d did not become ready: %s", p.ID, LastLine(p.Log()))
 			}
 		}

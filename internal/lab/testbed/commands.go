@@ -13,8 +13,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/inject"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -77,7 +77,7 @@ func (c *Cluster) AwaitHealth(ctx context.Context, liar int) error {
 	ctx, cancel := context.WithTimeout(ctx, RecoveryTime)
 	defer cancel()
 	wrong := errors.New("tagma status did not finish")
-	for wrong != nil && launch.Sleep(ctx, time.Second) {
+	for wrong != nil && async.Sleep(ctx, time.Second) {
 		status, err := Query[struct{ Groups []health.Group }](ctx, c, "status")
 		if err == nil {
 			wrong = Unhealthy(status.Groups, liar)

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/inject"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/proxy"
 	"github.com/tagma-db/tagma/internal/transport"
 )
@@ -61,7 +61,7 @@ func kill(nodes []*Node) (killed []*Node) {
 // Restart kills a node, and starts it again after a time.
 func (c *Cluster) Restart(ctx context.Context, id int, down time.Duration) error {
 	c.Kill(id)
-	launch.Sleep(ctx, down)
+	async.Sleep(ctx, down)
 	return c.Start([]int{id})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 )
@@ -214,10 +215,8 @@ func (s *Server) ReportStartup(ctx context.Context, report func(started bool, st
 			return
 		}
 		report(false, "not ready: "+err.Error())
-		select {
-		case <-ctx.Done():
+		if !async.Sleep(ctx, time.Second) {
 			return
-		case <-time.After(time.Second):
 		}
 	}
 }

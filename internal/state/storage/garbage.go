@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
@@ -72,9 +73,7 @@ func (g *garbageCollector) run(ctx context.Context, r *PebbleRows) error {
 	var beforeBurst int64
 	for pause := garbageInterval; r.Err() == nil; {
 		before := g.deletes.Load()
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !async.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 		after := g.deletes.Load()

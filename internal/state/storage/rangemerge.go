@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
@@ -119,10 +120,7 @@ func (m *rangeMerge) fitRange(ctx context.Context) (end []byte, leaves int64, er
 			return nil, 0, errNoRoom
 		}
 		pause = flow.Backoff(pause, time.Millisecond, maxCompactionPause)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		async.Sleep(ctx, pause)
 	}
 	return nil, 0, ctx.Err()
 }

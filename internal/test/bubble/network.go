@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // addresses are those of all hosts. They are loopback addresses, for which a node looks up no name.
@@ -185,7 +185,7 @@ func (h *Host) Reset() {
 
 // Dial connects from this host. It keeps trying while the path is cut or either host is off.
 func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
-	for wait := h.roundTrip(address); launch.Sleep(ctx, wait); wait = redial {
+	for wait := h.roundTrip(address); async.Sleep(ctx, wait); wait = redial {
 		if c, answered := h.connect(address); c != nil {
 			return c, nil
 		} else if answered {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
@@ -87,7 +87,7 @@ func (w *world) write(sites []*site) (stop func() (perSecond float64)) {
 			id = "a"
 		}
 		writers.Go(func() {
-			for next := began.Add(writePeriod * time.Duration(i) / time.Duration(len(counts))); launch.Sleep(ctx, time.Until(next)); next = next.Add(writePeriod) {
+			for next := began.Add(writePeriod * time.Duration(i) / time.Duration(len(counts))); async.Sleep(ctx, time.Until(next)); next = next.Add(writePeriod) {
 				if i%2 == 0 {
 					s.putItem(id, "value")
 				} else {

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/host"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -118,7 +118,7 @@ func (w *world) must(err error) {
 }
 
 // pass lets virtual time go by.
-func (w *world) pass(d time.Duration) { launch.Sleep(w.Context(), d) }
+func (w *world) pass(d time.Duration) { async.Sleep(w.Context(), d) }
 
 func (w *world) setLiar(node int) {
 	w.mu.Lock()

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/apps"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 )
@@ -24,10 +24,10 @@ var (
 // inflict draws one fault after the other, and has healed the last at about the given time.
 func (r *run) inflict(ctx context.Context, subject string, faults []fault, healed time.Time) {
 	dice := r.dice(subject)
-	for launch.Sleep(ctx, min(between(dice, time.Second, 9*time.Second), time.Until(healed))) && time.Now().Before(healed) {
+	for async.Sleep(ctx, min(between(dice, time.Second, 9*time.Second), time.Until(healed))) && time.Now().Before(healed) {
 		lasts := between(dice, 200*time.Millisecond, pick(dice, time.Second, 3*time.Second, 8*time.Second))
 		heal := pick(dice, faults...)(r, dice)
-		launch.Sleep(ctx, min(lasts, time.Until(healed)))
+		async.Sleep(ctx, min(lasts, time.Until(healed)))
 		heal()
 		r.history.Info("healed", "fault", subject)
 	}

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -39,7 +39,7 @@ func (r *run) newOperator() *operator {
 func (o *operator) work(ctx context.Context, healed time.Time) error {
 	for _, c := range o.changes {
 		dice := o.dice(c.name + " how")
-		launch.Sleep(ctx, between(dice, 0, o.length/time.Duration(len(o.changes)+1)))
+		async.Sleep(ctx, between(dice, 0, o.length/time.Duration(len(o.changes)+1)))
 		o.history.Info("change begins", "name", c.name)
 		changing, cancel := context.WithTimeout(ctx, max(time.Until(healed), 0)+patience)
 		err := c.do(o, changing, dice)
@@ -58,7 +58,7 @@ func (o *operator) insist(ctx context.Context, try func() error) (err error) {
 		if err = try(); err == nil {
 			return nil
 		}
-		if o.note("operator", err); !launch.Sleep(ctx, pause) {
+		if o.note("operator", err); !async.Sleep(ctx, pause) {
 			return err
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/lab/apps"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -118,7 +118,7 @@ func (r *run) setUp(ctx context.Context) (callers []caller, _ error) {
 // drive makes steps until the faults have healed.
 func (r *run) drive(ctx context.Context, c caller, healed time.Time) {
 	defer r.failAfter(time.Until(healed)+patience, "a step of "+c.Name).Stop()
-	for launch.Sleep(ctx, rand.N(2*c.Period)) && time.Now().Before(healed) {
+	for async.Sleep(ctx, rand.N(2*c.Period)) && time.Now().Before(healed) {
 		err := c.step(ctx)
 		if err == nil {
 			r.worked.Add(1)

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/state/storage"
 )
@@ -48,7 +48,7 @@ func (r *run) loseZones(ctx context.Context, o *operator, callers []caller) erro
 				r.note(c.Name, r.require(ctx, model.Bystanders, "a step of "+c.Name+" without a zone", c.step))
 			})
 		}
-		launch.Sleep(ctx, time.Until(began))
+		async.Sleep(ctx, time.Until(began))
 		bringBack := o.loseZone(dice, r.victims(zone))
 		running.Wait()
 		changing, cancel := context.WithTimeout(ctx, patience)

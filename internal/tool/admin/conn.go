@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -123,9 +124,7 @@ func (c *Conn) Directory(ctx context.Context) (*directory.Snapshot, error) {
 		if s.Version >= current.Version {
 			return s, nil
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if !async.Sleep(ctx, pollInterval) {
 			return nil, cmp.Or[error](Interrupted(ctx), client.Refuse("try again; see `tagma status`", "no node has sent a certificate for directory version %d in time", current.Version))
 		}
 	}

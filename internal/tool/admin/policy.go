@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
@@ -19,17 +20,11 @@ const (
 
 // WithPolicies returns the snapshot with every group as WithPolicy returns it.
 func (c *Conn) WithPolicies(ctx context.Context, s *directory.Snapshot) *directory.Snapshot {
-	next, slots := *s, make(chan struct{}, policyQueries)
+	next := *s
 	next.Groups = slices.Clone(s.Groups)
-	var running sync.WaitGroup
-	for _, g := range s.LiveGroups() {
-		slots <- struct{}{}
-		running.Go(func() {
-			next.Groups[g.ID] = c.WithPolicy(ctx, s, g)
-			<-slots
-		})
+	for _, g := range async.Map(s.LiveGroups(), policyQueries, func(g *directory.Group) *directory.Group { return c.WithPolicy(ctx, s, g) }) {
+		next.Groups[g.ID] = g
 	}
-	running.Wait()
 	return &next
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/route"
@@ -18,7 +18,8 @@ func (c *Conn) Unreached(ctx context.Context, from route.Node, group uint64, oth
 	defer cancel()
 	others = slices.Clone(others)
 	var probing time.Time // since when the member is known to probe
-	for began, pause := time.Now(), time.Duration(0); ; {
+	began := time.Now()
+	for range async.Attempts(ctx, 10*time.Millisecond, 200*time.Millisecond) {
 		last := !probing.IsZero() && time.Since(probing) >= wait
 		answer, _ := c.Ask(ctx, from, group, &control.GetUnreached{WithinMillis: uint64(time.Since(began).Milliseconds())}) // a failure is a missing answer
 		m, ok := answer.(*control.Unreached)
@@ -34,11 +35,6 @@ func (c *Conn) Unreached(ctx context.Context, from route.Node, group uint64, oth
 		case time.Since(probing) >= wait/2: // in case the last answer comes too late
 			unreached = slices.Clone(others)
 		}
-		pause = flow.Backoff(pause, 10*time.Millisecond, 200*time.Millisecond)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return unreached
-		}
 	}
+	return unreached
 }

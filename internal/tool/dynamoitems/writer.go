@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -108,9 +109,7 @@ func (w *Writer) persist(ctx context.Context, changes []store.Change) error {
 			return plain(err)
 		}
 		pause = flow.Backoff(pause, minBackoff, maxBackoff)
-		select {
-		case <-time.After(pause/2 + rand.N(pause/2)):
-		case <-ctx.Done():
+		if !async.Sleep(ctx, pause/2+rand.N(pause/2)) {
 			cause, _ := advice.Split(err)
 			return &advice.Error{Outcome: client.OutcomeUnknown, Cause: fmt.Sprintf("a write was not acknowledged within --timeout (%s)", cause), Next: "run `tagma status`", Err: ctx.Err()}
 		}

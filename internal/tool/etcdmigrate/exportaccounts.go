@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
-	"sync"
 
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -92,13 +92,11 @@ func (x accountExport) copyAll(ctx context.Context, bucket string, list kv.Verb,
 		listed.Names = slices.DeleteFunc(listed.Names, isImportRole)
 	}
 	for names := range slices.Chunk(listed.Names, accountsAtOnce) {
-		records, errs := make([]proto.Message, len(names)), make([]error, len(names))
-		var reads sync.WaitGroup
-		for i, name := range names {
-			reads.Go(func() { records[i], errs[i] = read(ctx, name) })
-		}
-		reads.Wait()
-		if err := cmp.Or(errs...); err != nil {
+		records := make([]proto.Message, len(names))
+		if err := async.Each(len(names), len(names), func(i int) (err error) {
+			records[i], err = read(ctx, names[i])
+			return err
+		}); err != nil {
 			return err
 		}
 		size := 0

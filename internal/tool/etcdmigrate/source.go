@@ -23,6 +23,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 const retryDelay = time.Second
@@ -49,10 +50,7 @@ func (s *Source) run(ctx context.Context, work session) error {
 			return s.explain(err)
 		}
 		s.OnRetry(err)
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryDelay):
-		}
+		async.Sleep(ctx, retryDelay)
 	}
 }
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
@@ -179,17 +179,7 @@ func EachGroup[T any](groups []*directory.Group, query func(*directory.Group) T)
 
 // Each runs a bounded number of queries at a time, and returns the results in order.
 func Each[S, T any](subjects []S, query func(S) T) []T {
-	results, slots := make([]T, len(subjects)), make(chan struct{}, concurrentQueries)
-	var running sync.WaitGroup
-	for i, s := range subjects {
-		slots <- struct{}{}
-		running.Go(func() {
-			results[i] = query(s)
-			<-slots
-		})
-	}
-	running.Wait()
-	return results
+	return async.Map(subjects, concurrentQueries, query)
 }
 
 // Learner describes the node that is about to join a group, as a clause to append to

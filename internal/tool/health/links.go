@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
@@ -50,10 +51,7 @@ func MeasureLinks(ctx context.Context, conn *admin.Conn, nodes []*directory.Node
 	if !slices.ContainsFunc(before, func(l *control.Links) bool { return l != nil }) {
 		return all
 	}
-	select {
-	case <-time.After(linkInterval):
-	case <-ctx.Done():
-	}
+	async.Sleep(ctx, linkInterval)
 	for i, after := range Each(nodes, ask) {
 		if use := linkUse(before[i], after); use != nil {
 			all[nodes[i].ID] = Traffic{use, after.CPUDelayMillis}

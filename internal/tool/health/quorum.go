@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -43,9 +44,7 @@ func (p Preview) CheckQuorum(ctx context.Context, nodes []int, replaced int) err
 		if err == nil || time.Now().After(deadline) || checkSurvey(after, recovered(surveyed), replaced, maxLag) != nil {
 			return err
 		}
-		select {
-		case <-time.After(resurveyInterval):
-		case <-ctx.Done():
+		if !async.Sleep(ctx, resurveyInterval) {
 			return cmp.Or(admin.Interrupted(ctx), err)
 		}
 	}

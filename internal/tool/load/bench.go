@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -209,7 +210,7 @@ func (b *Bench) call(ctx context.Context, c Store, i int, began, end time.Time, 
 		start := time.Now()
 		if b.Rate > 0 {
 			start = began.Add(time.Duration(float64(k) / b.Rate * float64(time.Second)))
-			if !waitUntil(ctx, start) {
+			if !async.Sleep(ctx, time.Until(start)) {
 				return
 			}
 		}
@@ -224,20 +225,5 @@ func (b *Bench) call(ctx context.Context, c Store, i int, began, end time.Time, 
 			_, _, err = c.Put(ctx, kv.Put{Key: key, Value: b.value()})
 		}
 		t.note(time.Since(start), err)
-	}
-}
-
-func waitUntil(ctx context.Context, t time.Time) bool {
-	pause := time.Until(t)
-	if pause <= 0 {
-		return true
-	}
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

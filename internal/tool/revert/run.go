@@ -2,8 +2,8 @@ package revert
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
+
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // A batch of entries is in memory at once, and so are the present values of the keys in flight.
@@ -79,22 +79,13 @@ func (r *runner) pass(ctx context.Context, p *Plan, kind Action) error {
 // settleAll settles entries concurrently, and reports them in order. None starts after the first error.
 func (r *runner) settleAll(ctx context.Context, batch []*entry) error {
 	results := make([]Result, len(batch))
-	var next atomic.Int64
-	var failure atomic.Pointer[error]
-	var workers sync.WaitGroup
-	for range min(len(batch), keysInFlight) {
-		workers.Go(func() {
-			for i := int(next.Add(1)) - 1; i < len(batch) && failure.Load() == nil; i = int(next.Add(1)) - 1 {
-				result, err := r.settle(ctx, batch[i])
-				if err != nil {
-					failure.CompareAndSwap(nil, &err)
-					return
-				}
-				results[i] = result
-			}
-		})
-	}
-	workers.Wait()
+	failure := async.Each(len(batch), keysInFlight, func(i int) error {
+		result, err := r.settle(ctx, batch[i])
+		if err == nil {
+			results[i] = result
+		}
+		return err
+	})
 	for _, result := range results {
 		if result.Action == "" {
 			continue
@@ -104,8 +95,5 @@ func (r *runner) settleAll(ctx context.Context, batch []*entry) error {
 			return err
 		}
 	}
-	if err := failure.Load(); err != nil {
-		return *err
-	}
-	return nil
+	return failure
 }

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/pbft/message"
-	"github.com/tagma-db/tagma/node/internal/remote"
 )
 
 const (
@@ -112,7 +112,7 @@ func (k *cut) hold(ctx context.Context) error {
 			}
 			var err error
 			k.unlocked[i], err = k.drain(renewing, g.ID, renew)
-			for drained <- err; remote.Pause(renewing, partsRenewal) == nil; {
+			for drained <- err; async.Sleep(renewing, partsRenewal); {
 				_, _ = renew() // confirm shows whether a failure has mattered
 			}
 		})
@@ -142,8 +142,8 @@ func (k *cut) drain(ctx context.Context, group uint64, renew func() (control.Hel
 			}
 			return r, advice.Refuse("see `tagma doctor`, or raise --timeout"+orAllowPartial, "after %v, group %d still has %s", k.patience, group, lock)
 		}
-		if err := remote.Pause(ctx, wait); err != nil {
-			return r, err
+		if !async.Sleep(ctx, wait) {
+			return r, ctx.Err()
 		}
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/session"
-	"github.com/tagma-db/tagma/node/internal/remote"
 )
 
 // heldGroups answers a cut for two groups.
@@ -61,7 +61,7 @@ func TestCutNoticesWhatGetsPastTheHold(t *testing.T) {
 				g, ctx := &heldGroups{state: [2]control.Held{1: {LastPart: lastPart}}}, t.Context()
 				k := g.cut()
 				defer k.end(ctx)
-				if err := errors.Join(k.begin(ctx), remote.Pause(ctx, time.Minute)); err != nil || g.held() != (lastPart > 0) {
+				if err := k.begin(ctx); err != nil || !async.Sleep(ctx, time.Minute) || g.held() != (lastPart > 0) {
 					t.Fatalf("with last part %d, held is %t: %v", lastPart, g.held(), err)
 				}
 				g.change(c.edit)

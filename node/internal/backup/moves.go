@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/node/internal/remote"
 )
 
 // moveCheck is how often a backup that waits for moves looks at their progress.
@@ -67,8 +67,8 @@ func (c *runningCluster) awaitMoves(ctx context.Context) (*directory.Snapshot, e
 			}
 			checked = time.Now()
 		}
-		if err := remote.Pause(ctx, backupPoll); err != nil {
-			return nil, err
+		if !async.Sleep(ctx, backupPoll) {
+			return nil, ctx.Err()
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -207,7 +208,7 @@ func (c *runningCluster) keepHolding(ctx context.Context) (release func()) {
 	holding, stop := context.WithCancel(ctx)
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
-		for remote.Pause(holding, holdRenewal) == nil {
+		for async.Sleep(holding, holdRenewal) {
 			_, _ = c.checkpoint(ctx, 0, directory.MaxHold)
 		}
 	})

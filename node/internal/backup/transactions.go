@@ -5,12 +5,12 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
-	"github.com/tagma-db/tagma/node/internal/remote"
 )
 
 // backupPasses is how often a backup copies the groups to get whole transactions. Each pass
@@ -26,8 +26,8 @@ func (c *runningCluster) copyWhole(ctx context.Context, s *directory.Snapshot, d
 		if pass >= backupPasses {
 			return nil, advice.Refuse("the hold on transactions has lapsed, so see `tagma doctor` for slow nodes and links"+orAllowPartial, "in the last of %d attempts, %w", pass, err)
 		}
-		if err := remote.Pause(ctx, backupPoll<<(2*(pass-1))); err != nil {
-			return nil, err
+		if !async.Sleep(ctx, backupPoll<<(2*(pass-1))) {
+			return nil, ctx.Err()
 		}
 	}
 }

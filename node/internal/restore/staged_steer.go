@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -47,7 +47,7 @@ func (r stagedRestore) whileRenewed(ctx context.Context, work func() error) erro
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	renewer.Go(func() {
-		for remote.Pause(ctx, idleLimit/10) == nil {
+		for async.Sleep(ctx, idleLimit/10) {
 			_ = r.steer(ctx, directory.RenewRestore) // the upload fails if that has mattered
 		}
 	})
@@ -64,7 +64,7 @@ func (r stagedRestore) pastUpload(ctx context.Context) bool {
 // await returns the directory's restore once this one has ended. That may be a later one.
 func (r stagedRestore) await(ctx context.Context, bytes int64) (*directory.StagedRestore, error) {
 	deadline := time.Now().Add(r.cluster.Timeout + directory.RestoreCloseLimit*time.Millisecond + time.Duration(bytes/slowestSwitch)*time.Second)
-	for wait := firstRestorePause; ; wait = flow.Backoff(wait, firstRestorePause, lastRestorePause) {
+	for range async.Attempts(ctx, firstRestorePause, lastRestorePause) {
 		switch s, err := r.cluster.Conn.Directory(ctx); {
 		case err != nil:
 			return nil, err
@@ -75,10 +75,8 @@ func (r stagedRestore) await(ctx context.Context, bytes int64) (*directory.Stage
 		case time.Now().After(deadline):
 			return nil, advice.Refuse("try again when `tagma status` no longer shows it", "the restore of %q is still %s", s.Restore.Target, s.Restore.Phase)
 		}
-		if err := remote.Pause(ctx, wait); err != nil {
-			return nil, err
-		}
 	}
+	return nil, ctx.Err()
 }
 
 // cancel fails if the switch is decided first.

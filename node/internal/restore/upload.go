@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/base/wire"
@@ -76,7 +77,7 @@ func (u *upload) send(ctx context.Context, k *plannedKeyspace, op control.Restor
 			return nil
 		case r.Refusal != "" && !mayLackApproval:
 			return advice.Refuse("", "keyspace %q: %s", k.name, r.Refusal)
-		case remote.Pause(ctx, wait) != nil:
+		case !async.Sleep(ctx, wait):
 			return advice.Wrap(ctx.Err(), "see `tagma status`", "group %d does not serve keyspace %q, or lacks the newest policy", group, k.name)
 		}
 		if err := u.refresh(ctx); err != nil {

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // waiting measures how long the process has waited for signatures. It is global, like the agent.
@@ -75,9 +77,7 @@ func (c *pausedContext) expire(cancelled context.Context) {
 	const leastPause = 10 * time.Millisecond // so that it does not spin during a prompt
 	defer close(c.done)
 	for left := c.end.Sub(Now()); left > 0; left = c.end.Sub(Now()) {
-		select {
-		case <-time.After(max(left, leastPause)):
-		case <-cancelled.Done():
+		if !async.Sleep(cancelled, max(left, leastPause)) {
 			c.err = cancelled.Err()
 			return
 		}

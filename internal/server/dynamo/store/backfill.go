@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/shardwalk"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -67,7 +68,7 @@ func (k *task) backfill(ctx context.Context, x *schema.Index) (*shardwalk.Positi
 	}
 	k.store.Pause(BeforeEntries)
 	batches := batchesOf(entries)
-	if err := each(len(batches), taskWrites, func(i int) error { return k.storeEntries(ctx, batches[i]) }); err != nil {
+	if err := async.Each(len(batches), taskWrites, func(i int) error { return k.storeEntries(ctx, batches[i]) }); err != nil {
 		return nil, err
 	}
 	k.store.Counts.Backfilled.Add(uint64(items))

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -264,7 +265,7 @@ func knownStart(stored string) string {
 // schemasOf returns the schemas of those Tagma tables that are DynamoDB tables, and that the key may read.
 func (s *Store) schemasOf(ctx context.Context, stored []string) ([]*schema.Table, error) {
 	tables := make([]*schema.Table, len(stored))
-	err := each(len(stored), tablesAtOnce, func(i int) error {
+	err := async.Each(len(stored), tablesAtOnce, func(i int) error {
 		t, err := s.open(ctx, stored[i])
 		if err == nil {
 			tables[i] = t.Schema

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
@@ -158,7 +159,7 @@ func (c *commit) run(ctx context.Context) (err error) {
 // prepareRetry follows a write whose compares have failed. The cause may be a guard or another writer, so it renews
 // the guards while it waits for its turn.
 func (c *commit) prepareRetry(ctx context.Context, turn *client.Turn, end time.Time) error {
-	return each(1+len(c.guards), readsAtOnce, func(i int) error {
+	return async.Each(1+len(c.guards), readsAtOnce, func(i int) error {
 		if i > 0 {
 			return c.store.renew(ctx, c.guards[i-1], end)
 		}

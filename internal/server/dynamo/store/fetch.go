@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -98,7 +99,7 @@ func readWave(ctx context.Context, refs []Ref, maxAge time.Duration, held *memor
 	var mu sync.Mutex // guards held, arrived and refusal
 	var arrived int
 	var refusal error
-	_ = each(len(refs), len(refs), func(i int) error { // each row has its own error
+	_ = async.Each(len(refs), len(refs), func(i int) error { // each row has its own error
 		pair, at, err := refs[i].Table.rowsFor(len(refs)).ControlPlane().GetSince(ctx, refs[i].Row, maxAge)
 		mu.Lock()
 		defer mu.Unlock()

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/async"
 )
 
 // A table that List has opened is in the cache.
@@ -14,7 +16,7 @@ func TestListOpensOnlyTheTablesNearItsPage(t *testing.T) {
 	for i := range 2*tablesAtOnce + 8 { // all are shortened, in pairs to the same start
 		names = append(names, fmt.Sprintf("t%02d%s%d", i/2, strings.Repeat("n", MaxStoredName), i%2))
 	}
-	d.must(each(len(names)-1, 16, func(i int) error {
+	d.must(async.Each(len(names)-1, 16, func(i int) error {
 		table := definition()
 		table.Name = names[1+i]
 		return d.healthy.Create(t.Context(), table)
@@ -39,7 +41,7 @@ func TestListSortsMoreTablesWithOneStartThanItOpensAtOnce(t *testing.T) {
 	for i := range names {
 		names[i] = fmt.Sprintf("%s%02d", strings.Repeat("n", MaxStoredName), i)
 	}
-	d.must(each(len(names), 16, func(i int) error {
+	d.must(async.Each(len(names), 16, func(i int) error {
 		table := definition()
 		table.Name = names[i]
 		return d.healthy.Create(t.Context(), table)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/kv"
@@ -37,7 +38,7 @@ func (s *Store) Load(ctx context.Context, changes []Change) error {
 		changes[i].Table = g.table
 	}
 	chunks := slices.Collect(slices.Chunk(changes, max(LoadItems/max(1+len(g.table.Schema.Indexes), 2), 1)))
-	return each(len(chunks), len(chunks), func(i int) error {
+	return async.Each(len(chunks), len(chunks), func(i int) error {
 		if committed, err := s.insert(ctx, chunks[i]); committed || client.Unknown(err) {
 			return err
 		}

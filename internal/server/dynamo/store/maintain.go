@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 )
 
@@ -96,7 +97,7 @@ func (s *Store) launch(ctx context.Context, stored, name string, task func(ctx c
 		}
 		s.Counts.Failures.Add(1)
 		s.Log.Warn("a background task of a DynamoDB table has stopped, and will be repeated", "table", stored, "task", name, "error", err)
-		_ = sleep(ctx, roundTicks*s.Tick) // requests must not make it fail any faster
+		async.Sleep(ctx, roundTicks*s.Tick) // requests must not make it fail any faster
 	})
 }
 

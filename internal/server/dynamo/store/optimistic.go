@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 )
@@ -71,7 +72,7 @@ func (c *commit) renewIfToBlame(ctx context.Context, end time.Time) error {
 		return nil
 	}
 	c.unexplained = false
-	return each(len(c.guards), readsAtOnce, func(i int) error { return c.store.renew(ctx, c.guards[i], end) })
+	return async.Each(len(c.guards), readsAtOnce, func(i int) error { return c.store.renew(ctx, c.guards[i], end) })
 }
 
 const (

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/kv"
@@ -135,40 +136,8 @@ func (r *retries) wait(ctx context.Context) error {
 	if time.Now().After(r.end) {
 		return ErrConflict
 	}
-	return sleep(ctx, mathrand.N(r.limit))
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// each calls do for the numbers below n, at most atOnce of them concurrently, and returns the first error. None starts after that.
-func each(n, atOnce int, do func(i int) error) error {
-	if n == 1 {
-		return do(0)
-	}
-	var next atomic.Int64
-	var failure atomic.Pointer[error]
-	var workers sync.WaitGroup
-	for range min(n, atOnce) {
-		workers.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n && failure.Load() == nil; i = int(next.Add(1)) - 1 {
-				if err := do(i); err != nil {
-					failure.CompareAndSwap(nil, &err)
-				}
-			}
-		})
-	}
-	workers.Wait()
-	if err := failure.Load(); err != nil {
-		return *err
-	}
-	return nil
+	async.Sleep(ctx, mathrand.N(r.limit))
+	return ctx.Err()
 }
 
 // transact runs a transaction, and reports whether its compares held. A missing result of a delete does not matter.

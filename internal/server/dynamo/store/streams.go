@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -214,7 +215,7 @@ func (k *task) beginStream(ctx context.Context, _ *schema.Table, s *schema.Strea
 func (k *task) generations(ctx context.Context, places []shard.Place) (map[shard.Place]int64, error) {
 	var mu sync.Mutex
 	generations := make(map[shard.Place]int64, len(places))
-	err := each(len(places), readsAtOnce, func(i int) error {
+	err := async.Each(len(places), readsAtOnce, func(i int) error {
 		_, result, err := k.table.ReadFirstLeaf(ctx, places[i], kv.GetHistory{})
 		if err != nil {
 			return err
@@ -230,8 +231,8 @@ func (k *task) generations(ctx context.Context, places []shard.Place) (map[shard
 // endStream first waits until no reader goes by an older schema (see Recent). If the clocks' rates
 // differ by more than that allows, a reader only gets some records from after the end.
 func (k *task) endStream(ctx context.Context, _ *schema.Table, s *schema.Stream) ([]kv.Op, error) {
-	if err := sleep(ctx, 2*k.store.Tick); err != nil {
-		return nil, err
+	if !async.Sleep(ctx, 2*k.store.Tick) {
+		return nil, ctx.Err()
 	}
 	now, err := k.store.now(ctx, k.table)
 	if err != nil {

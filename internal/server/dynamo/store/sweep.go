@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/shardwalk"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
@@ -119,7 +120,8 @@ func (k *task) sweepPage(ctx context.Context, w sweep) error {
 	}
 	k.store.Pause(AfterSweep)
 	if next != nil && len(rows) < taskRows && sizeOf(rows) < taskBytes { // many shards with few rows must not cause a burst of reads
-		return sleep(ctx, k.store.Tick)
+		async.Sleep(ctx, k.store.Tick)
+		return ctx.Err()
 	}
 	return nil
 }
@@ -178,9 +180,9 @@ func (k *task) deleteItems(ctx context.Context, rows []kv.KV, now time.Time) err
 		return err
 	}
 	const atOnce = 64
-	err := each(len(rows), atOnce, expire)
+	err := async.Each(len(rows), atOnce, expire)
 	if apierr.LacksMemory(err) { // large items may fit one at a time
-		return each(len(rows), 1, expire)
+		return async.Each(len(rows), 1, expire)
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/kv"
@@ -210,7 +211,7 @@ func (s *Store) Unavailable(ctx context.Context, names []string) map[string]erro
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return s.cached(storedName(name)) != nil })
 	errs := make([]error, len(names))
-	_ = each(len(names), readsAtOnce, func(i int) error { // each table has its own error
+	_ = async.Each(len(names), readsAtOnce, func(i int) error { // each table has its own error
 		_, errs[i] = s.open(ctx, storedName(names[i]))
 		return nil
 	})

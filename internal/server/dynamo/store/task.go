@@ -7,6 +7,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/shardwalk"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -195,5 +196,5 @@ func (k *task) inChunks(rows []kv.KV, size int, do func(chunk []kv.KV) error) er
 		}
 		chunks[open[shard]] = append(chunks[open[shard]], pair)
 	}
-	return each(len(chunks), taskWrites, func(i int) error { return do(chunks[i]) })
+	return async.Each(len(chunks), taskWrites, func(i int) error { return do(chunks[i]) })
 }
