@@ -22,8 +22,8 @@ import (
 // The error names the first that cannot move to it.
 func (ControlPlane) CheckUpgrade(nodes map[int]MemberVersion, version int) (protocol.Upgrade, error) {
 	var none protocol.Upgrade
-	if version <= protocol.Oldest || version > protocol.Newest {
-		return none, Refuse(fmt.Sprintf("give a version from %d to %d", protocol.Oldest+1, protocol.Newest), "this build cannot enable protocol version %d", version)
+	if version < protocol.OldestServed || version > protocol.Newest {
+		return none, Refuse(fmt.Sprintf("give a version from %d to %d", protocol.OldestServed, protocol.Newest), "this build cannot enable protocol version %d", version)
 	}
 	ids, all := slices.Sorted(maps.Keys(nodes)), Versions{}
 	for _, id := range ids {
@@ -38,7 +38,7 @@ func (ControlPlane) CheckUpgrade(nodes map[int]MemberVersion, version int) (prot
 	}
 	agreed := all.upgrade(version)
 	for _, id := range ids {
-		if nodes[id].Fingerprints[version-protocol.Oldest] != agreed.Fingerprint {
+		if nodes[id].Fingerprints[version-1] != agreed.Fingerprint {
 			return none, Refuse("install the same release on all nodes", "the build of node %d computes different state roots for protocol version %d", id, version)
 		}
 	}

@@ -58,8 +58,8 @@ func (v Versions) reached(version func(MemberVersion) int) int {
 func (v Versions) Fingerprint(version int) (fingerprint wire.Digest, ok bool) {
 	votes := map[wire.Digest]int{}
 	for _, m := range v {
-		if version >= protocol.Oldest && version <= len(m.Fingerprints) {
-			fingerprint = m.Fingerprints[version-protocol.Oldest]
+		if version > 0 && version <= len(m.Fingerprints) {
+			fingerprint = m.Fingerprints[version-1]
 			if votes[fingerprint]++; votes[fingerprint] == quorum.Size(len(v)).Weak() {
 				return fingerprint, true
 			}

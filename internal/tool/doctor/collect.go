@@ -86,7 +86,8 @@ type Source struct {
 func Collect(ctx context.Context, src Source) Facts {
 	s := src.Directory
 	f := Facts{Time: time.Now(), Demo: src.Conn.Genesis().Demo, Renewal: s.Head.Renewal, Rebalance: s.Policy.Settings.Rebalance != 0}
-	if f.RecordsBackups = true; s.LastBackup != nil {
+	f.RecordsBackups = true
+	if s.LastBackup != nil {
 		f.LastBackup, f.DamagedFiles = time.UnixMilli(s.LastBackup.Time), s.LastBackup.DamagedFiles()
 	}
 	f.KeepsLiars = !s.Removals.Enabled
