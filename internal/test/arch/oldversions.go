@@ -23,6 +23,8 @@ var readsOldVersions = []string{
 	// These open what an older release has stored.
 	"internal/cluster/files", "node/internal/datadir", "node/internal/recovery", "client/receipt.go",
 	"internal/test",
+	// These simulate clusters with an old genesis, and forge the operations of old versions.
+	"sim/attacks.go", "sim/internal/cluster",
 }
 
 // ownVersion is the reason for a gate on the version of a group, and not of its cluster.
