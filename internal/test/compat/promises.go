@@ -20,6 +20,7 @@ var removed = []string{
 	"tagma init: TAGMA_PROTOCOL",
 	"tagma sim --protocol int",
 	"tagma sim: TAGMA_PROTOCOL",
+	"auth disable: .logged_in array", // no login outlasts the command
 	"config set legacy-logins on",
 	"init --set legacy-logins=on",
 }

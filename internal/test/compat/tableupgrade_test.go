@@ -20,6 +20,7 @@ const tableProgram = "internal/test/compat/testdata/tableprogram"
 func TestUpgradeOfAFixedTable(t *testing.T) {
 	released, rebuilt := NewestRelease.Program(t, tableProgram), testcluster.Program(t, tableProgram)
 	c := migrated(t, GroupsClean)
+	output(t, c.Dir, c.tagma, "status", "--wait", "--dir", "operator-1", "--timeout", "1m") // so that it follows, and can sign
 	cursor, err := os.ReadFile(filepath.Join(c.Dir, "cursor"))
 	check(t, err)
 	args := []string{c.Dir, strings.TrimSpace(string(cursor))}
