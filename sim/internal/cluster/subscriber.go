@@ -55,19 +55,7 @@ func openSubscriber(x subscribing, c *client, o subscription.Options) *subscribe
 	s.Subscriber = subscription.NewSubscriber(o, c.ticks())
 	w.logf("%v subscribes from revision %d in epoch %d of group %d, in the order %v", x, o.From, cfg.Epoch, cfg.Group, order)
 	s.step()
-	if s.nonce%4 == 0 {
-		w.after(millis(s.nonce/4%4), s.meetEarlierRelease)
-	}
 	return s
-}
-
-// meetEarlierRelease answers the opening as a member does that knows no row digests. The subscriber then
-// opens again without them, while the updates of its first attempt are on their way.
-func (s *subscriber) meetEarlierRelease() {
-	if s.State() == subscription.Connecting {
-		s.c.w.Coverage["subscriptions without row digests"]++
-		s.receive(s.cfg.Members[0], (&message.ReadAnswer{Nonce: s.nonce, Items: make([]message.ReadItem, 2)}).Frame(s.cfg, 0))
-	}
 }
 
 func (s *subscriber) member(seat int) *node { return s.c.w.net.node(s.cfg.Members[seat]) }

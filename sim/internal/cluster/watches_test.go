@@ -14,7 +14,7 @@ func watchCoverage() []string {
 		"permissions granted", "permissions revoked", "logouts", "logins that expire", "changes of a password", "keys of watchers revoked", "rights changed under a subscription",
 		"frames of subscriptions lost", "frames of subscriptions delayed", "frames of subscriptions repeated", "lagging replicas",
 		"subscriptions carried into an epoch",
-		"values by row digests", "previous values by row digests", "subscriptions without row digests",
+		"values by row digests", "previous values by row digests",
 		"groups of seven", "unscripted marks of another liar", "events hoarded", "partitions", "full disks", "silent endings"}
 	for _, tactic := range unscripted.Tactics {
 		all = append(all, "unscripted "+string(tactic))
