@@ -26,6 +26,8 @@ type storedCluster struct {
 	check     func(*operated)
 	loginsEnd bool   // it has used a setting after which a migration ends all logins
 	receipt   string // a part of what its receipt.json proves
+
+	cancelsRestore bool // a migration does, and says so
 }
 
 var storedClusters = []storedCluster{
@@ -37,14 +39,14 @@ var storedClusters = []storedCluster{
 	{fixture: GroupsClean, protocol: 2, check: checkMigratedGroups, receipt: "three"},
 	{fixture: GroupsKilled, protocol: 2, check: checkMigratedGroups, receipt: "three"},
 	{fixture: OpenTransaction, protocol: 3, check: checkOpenTransaction, receipt: "account0"},
-	{fixture: UnfinishedClean, protocol: 3, check: finishWork},
-	{fixture: UnfinishedKilled, protocol: 3, check: finishWork},
-	{fixture: Protocol4Clean, protocol: 4, check: checkProtocol4, loginsEnd: true, receipt: "job200"},
-	{fixture: Protocol4Killed, protocol: 4, check: checkProtocol4, loginsEnd: true},
-	{fixture: Interrupted, dir: "uploading", protocol: 4, check: stagedRestore(directory.RestoreCancelled)},
-	{fixture: Interrupted, dir: "settling", protocol: 4, check: stagedRestore(directory.RestoreCancelled)},
-	{fixture: Interrupted, dir: "checking", protocol: 4, check: stagedRestore(directory.RestoreCancelled)},
-	{fixture: Interrupted, dir: "closing", protocol: 4, check: stagedRestore(directory.RestoreCancelled)},
+	{fixture: UnfinishedClean, protocol: 3, check: finishWork, cancelsRestore: true},
+	{fixture: UnfinishedKilled, protocol: 3, check: finishWork, cancelsRestore: true},
+	{fixture: Protocol4Clean, protocol: 4, check: checkProtocol4, loginsEnd: true, receipt: "job200", cancelsRestore: true},
+	{fixture: Protocol4Killed, protocol: 4, check: checkProtocol4, loginsEnd: true, cancelsRestore: true},
+	{fixture: Interrupted, dir: "uploading", protocol: 4, check: stagedRestore(directory.RestoreCancelled), cancelsRestore: true},
+	{fixture: Interrupted, dir: "settling", protocol: 4, check: stagedRestore(directory.RestoreCancelled), cancelsRestore: true},
+	{fixture: Interrupted, dir: "checking", protocol: 4, check: stagedRestore(directory.RestoreCancelled), cancelsRestore: true},
+	{fixture: Interrupted, dir: "closing", protocol: 4, check: stagedRestore(directory.RestoreCancelled), cancelsRestore: true},
 	{fixture: Interrupted, dir: "switching", protocol: 4, check: stagedRestore(directory.RestoreFinished)},
 	{fixture: Interrupted, dir: "finished", protocol: 4, check: stagedRestore(directory.RestoreFinished)},
 	{fixture: Interrupted, dir: "cancelled", protocol: 4, check: stagedRestore(directory.RestoreCancelled)},
@@ -104,11 +106,17 @@ func (s storedCluster) test(t *testing.T, dir string) {
 	nodes := attachAtOwnPorts(t, dir)
 	s.verifyReceipt(t, dir, "client")
 	if s.protocol < protocol.OldestServed {
-		migrate(t, testcluster.Tagma(t), nodes)
+		report := migrate(t, testcluster.Tagma(t), nodes)
+		if says := strings.Contains(report, "is cancelled"); says != s.cancelsRestore {
+			t.Errorf("the report of a cancelled restore is missing, or false:\n%s", report)
+		}
 		s.verifyReceipt(t, dir, "node-0")
 	}
 	c := startAll(t, nodes)
 	s.requireInventory(c)
+	if s.protocol == protocol.Oldest && must(c.conn.Directory(t.Context())).Removals.Enabled {
+		t.Error("the migration has turned on remove-liars, which an upgrade leaves to the operators")
+	}
 	s.verifyReceipt(t, dir, "client") // which has followed to the new cluster
 	s.check(c)
 }

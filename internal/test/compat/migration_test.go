@@ -70,7 +70,8 @@ func migrated(t *testing.T, f Fixture) *operated {
 }
 
 // migrate runs a program's `migrate`, which must not change the nodes' directories, and then puts the new ones in their place.
-func migrate(t *testing.T, program string, nodes *testcluster.Processes) {
+// It returns what the command has printed.
+func migrate(t *testing.T, program string, nodes *testcluster.Processes) (report string) {
 	t.Helper()
 	cli, old := testcluster.NewCLI(t, program).In(nodes.Dir), nodeDirs(nodes.Dir)
 	args, before := []string{"migrate", "--dir", "migrated"}, fileDigests(t, old...)
@@ -81,18 +82,19 @@ func migrate(t *testing.T, program string, nodes *testcluster.Processes) {
 	switch {
 	case len(g.Operators) == 0:
 		cli.Expect(1, "--new-operator", args...)
-		cli.Expect(0, "", append(args, "--new-operator")...)
+		report = cli.Expect(0, "", append(args, "--new-operator")...)
 	case g.Threshold > 1:
 		cli.Output(append(args, "--operator", "operator", "--propose", "migration")...)
 		sign(t, program, nodes.Dir, filepath.Join(nodes.Dir, "migration"))
-		cli.Expect(0, "", append(args, "--proposal", "migration")...)
+		report = cli.Expect(0, "", append(args, "--proposal", "migration")...)
 	default:
-		cli.Expect(0, "", append(args, "--operator", "operator")...)
+		report = cli.Expect(0, "", append(args, "--operator", "operator")...)
 	}
 	if !maps.Equal(fileDigests(t, old...), before) {
 		t.Fatal("the migration has changed its input")
 	}
 	replaceNodeDirs(t, nodes.Dir, filepath.Join(nodes.Dir, "migrated"))
+	return report
 }
 
 // replaceNodeDirs moves the nodes' directories of a successor to those of the cluster. It must have the same number of nodes.
@@ -133,6 +135,9 @@ func TestUpgradeOfFixturesWithTheRelease(t *testing.T) {
 			nodes, cli := attachAtOwnPorts(t, Unpack(t, f)), testcluster.NewCLI(t, released)
 			nodes.StartAll(released)
 			cli.Output("status", "--wait", "--dir", nodes.Dir, "--timeout", "1m")
+			if f != Release8Upgrading { // whose upgrade finishes by itself
+				requireWayForward(t, nodes.Dir)
+			}
 			cli.Output("upgrade", "--yes", "--dir", nodes.Dir, "--timeout", "1m")
 			awaitVersion(released, operate(t, nodes), protocol.OldestServed)
 			for id := range nodeDirs(nodes.Dir) {
@@ -142,6 +147,14 @@ func TestUpgradeOfFixturesWithTheRelease(t *testing.T) {
 			stored.requireInventory(c)
 			stored.check(c)
 		})
+	}
+}
+
+// requireWayForward runs commands of this build against a cluster that the release serves at an old version.
+func requireWayForward(t *testing.T, dir string) {
+	cli := testcluster.NewCLI(t, testcluster.Tagma(t))
+	for _, line := range []string{"status", "status --wait", "upgrade", "upgrade --yes", "put key value", "gateway --listen 127.0.0.1:0"} {
+		cli.Expect(1, "run v0.8's `tagma upgrade --yes", append(strings.Fields(line), "--dir", dir, "--timeout", "1m")...)
 	}
 }
 

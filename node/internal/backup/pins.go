@@ -23,8 +23,7 @@ const (
 )
 
 // pins has the members keep one checkpoint of each group until its download begins. They may drop
-// it all the same: after a restart, for lack of disk space, for other backups, or after five minutes if they
-// run v0.6. The download then takes a newer one.
+// it all the same: after a restart, for lack of disk space, or for other backups. The download then takes a newer one.
 type pins struct {
 	inbox  *transport.Inbox
 	links  map[auth.PublicKey]*transport.Link // one for each node, whatever its number of groups

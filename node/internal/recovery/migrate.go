@@ -139,7 +139,7 @@ func (w *clusterWriter) migrationNotes() []string {
 	s := w.state
 	notes := []string{
 		"the cluster's ID and its node keys change, so write new trust anchors, and propose again what operators have not submitted yet",
-		"a lease that ends while the cluster is down starts its TTL again",
+		"every lease starts its TTL again",
 		"a move or a split that was under way is abandoned, and its data stays whole",
 		"the next backup of a series is a full one",
 	}
