@@ -200,6 +200,30 @@ func TestMigrationReportsAndCanBeRepeated(t *testing.T) {
 	}
 }
 
+func TestDryRunWithoutOperatorsPrintsAMigrationThatWorks(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := unpackOld(t, compat.NoOperator1)
+	if text := c.paste(c.exits(0, "dry run", "migrate --from old/node-0")); !strings.Contains(text, "the new operator's key") {
+		t.Errorf("the migration prints\n%s", text)
+	}
+}
+
+func TestNewOperatorReplacesSeveral(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 1, func(g *client.Genesis) { g.Operators, g.Threshold = make([]string, 3), 2 })
+	c.check(c.increment(c.client("old"), "shop"))
+	c.stop("old/node-0")
+	c.exits(1, "add --new-operator", "migrate --from old/node-0 --dir new")
+	c.tagma("migrate --from old/node-0 --dir new --new-operator --spare-keys")
+	c.start("new/node-0")
+	c.tagma("config set max-txn-ops 200 --dir new")
+	c.requireCounter(c.client("new"), "shop", 1, 1)
+	if head := c.follow("new")().Head; len(head.Operators) != 1 || head.Threshold != 1 {
+		t.Errorf("the new cluster has %d operators, and the threshold %d", len(head.Operators), head.Threshold)
+	}
+}
+
 // faultVariable makes the test binary migrate "old" to "new" with a fault, given as "kill STEP" or "full STEP".
 const faultVariable = "RECOVERYTEST_MIGRATION_FAULT"
 
@@ -261,6 +285,8 @@ func TestMigrationKeepsEvidenceThatVerifies(t *testing.T) {
 	c.cli.Expect(0, "replica 2 is faulty", append([]string{"evidence", "verify", "--dir", filepath.Dir(filepath.Dir(kept[0]))}, kept...)...)
 
 	c.exits(0, "hello", "receipt verify old/receipt.json --dir new")
+	c.tagma("migrate --from old/node-0 old/node-1 old/node-2 old/node-3 --dir copy --rehearsal")
+	c.exits(4, "another genesis", "receipt verify old/receipt.json --dir copy") // a copy is no successor
 	c.check(os.RemoveAll(c.path("new/operator/predecessors")))
 	c.exits(4, "another genesis", "receipt verify old/receipt.json --dir new")
 }

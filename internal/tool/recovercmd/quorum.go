@@ -325,6 +325,9 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		return p.TellSuccessor(r, s)
 	}
 	if made == nil {
+		if r.migrate && !r.newOperator && len(s.Genesis.Operators) == 0 { // nobody could sign the new cluster
+			r.given, r.Operator = append(r.given, "--new-operator"), ""
+		}
 		return p.say(p.afterDryRun(r, s.Threshold))
 	}
 	if !rehearsal {
