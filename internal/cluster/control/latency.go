@@ -58,12 +58,8 @@ func (m *Latency) SetGroups(groups []GroupLatency) {
 }
 
 // InGroup returns the percentiles of one group, which are 0 if the node lists none.
-// Those of the whole node stand in if it runs v0.7, or if its list is full.
+// Those of the whole node stand in if its list is full.
 func (m *Latency) InGroup(group uint64) GroupLatency {
-	ofNode := GroupLatency{group, m.P50Micros, m.P90Micros, m.P99Micros}
-	if m.Spare == "" {
-		return ofNode
-	}
 	var groups groupLatencies
 	if codec.Decode([]byte(m.Spare), &groups) != nil {
 		return GroupLatency{Group: group}
@@ -74,7 +70,7 @@ func (m *Latency) InGroup(group uint64) GroupLatency {
 		}
 	}
 	if len(groups.list) == maxGroupLatencies {
-		return ofNode
+		return GroupLatency{group, m.P50Micros, m.P90Micros, m.P99Micros}
 	}
 	return GroupLatency{Group: group}
 }

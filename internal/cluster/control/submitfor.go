@@ -5,9 +5,7 @@ import (
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
-// SubmitFor asks a member of group 0 to submit an operator's signed proposal in a request of its own.
-// Before protocol 5, an operator whose key is in an SSH agent cannot sign a request of that length.
-// It has no answer, because the directory shows the result. It is sent only to nodes that support protocol 5.
+// SubmitFor is no longer sent, and nodes ignore it. Its encoding is part of the transcripts, and its tag stays reserved.
 type SubmitFor struct {
 	Op []byte // an encoded Submit or Enable
 }

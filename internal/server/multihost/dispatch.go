@@ -124,8 +124,6 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		return n.forwarder.onAnswer(from, p, m)
 	case *control.Relay:
 		return n.onRelay(from, m, r)
-	case *control.SubmitFor:
-		return n.onSubmitFor(from, m)
 	case *control.Accuse:
 		return n.examiner.onAccuse(from, m, n.Replica(0))
 	case *control.Progress:

@@ -47,7 +47,6 @@ type Node struct {
 	quotas    quotaJudge
 	planning  planning
 	examiner  examiner
-	submitter proposalSubmitter
 
 	// All replicas share these.
 	copies     flow.Copies

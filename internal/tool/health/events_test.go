@@ -58,7 +58,11 @@ func TestEventsArePrintable(t *testing.T) {
 }
 
 func TestOneNodeCannotInflatePercentiles(t *testing.T) {
-	all := Latencies{0: {P50Micros: 1, P99Micros: 5}, 1: {P50Micros: 2, P99Micros: 4}, 2: {P50Micros: 1e9, P90Micros: 1e9, P99Micros: 1e9}}
+	all := Latencies{
+		0: latencyWith(t, control.GroupLatency{P50Micros: 1, P99Micros: 5}),
+		1: latencyWith(t, control.GroupLatency{P50Micros: 2, P99Micros: 4}),
+		2: latencyWith(t, control.GroupLatency{P50Micros: 1e9, P90Micros: 1e9, P99Micros: 1e9}),
+	}
 	if got := all.Of(&directory.Group{Seats: directory.Seats{Nodes: []int{0, 1, 2, 3}}}); got != (control.Latency{P50Micros: 2, P99Micros: 5}) {
 		t.Errorf("%+v", got)
 	}

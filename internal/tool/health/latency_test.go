@@ -25,15 +25,14 @@ func TestGroupHasItsOwnLatency(t *testing.T) {
 	}
 	honest := latencyWith(t, control.GroupLatency{Group: 0, P99Micros: 900}, control.GroupLatency{Group: 7, P99Micros: 5})
 	liar := latencyWith(t, control.GroupLatency{Group: 7, P99Micros: 1e9}, control.GroupLatency{Group: 7, P99Micros: 1e9})
-	old, without, full := control.Latency{P99Micros: 900}, latencyWith(t), latencyWith(t, many...)
+	without, full := latencyWith(t), latencyWith(t, many...)
 	for name, c := range map[string]struct {
 		all  Latencies
 		want uint64
 	}{
 		"beside a slow group":  {Latencies{0: honest, 1: honest, 2: honest, 3: honest}, 5},
 		"with a liar":          {Latencies{0: honest, 1: honest, 2: honest, 3: liar}, 5},
-		"with junk":            {Latencies{0: honest, 1: honest, 2: old, 3: {P99Micros: 1e9, Spare: "junk"}}, 5},
-		"on v0.7":              {Latencies{0: old, 1: old, 2: old, 3: old}, 900},
+		"with junk":            {Latencies{0: honest, 1: honest, 2: without, 3: {P99Micros: 1e9, Spare: "junk"}}, 5},
 		"before it has opened": {Latencies{0: without, 1: without, 2: without, 3: without}, 0},
 		"beyond a full list":   {Latencies{0: full, 1: full, 2: full, 3: full}, 900},
 	} {

@@ -82,29 +82,6 @@ func TestDelegationsEndWithTheirTimeAndTheirOperator(t *testing.T) {
 	})
 }
 
-func TestMembersSubmitOnlyWhatOperatorsHaveSigned(t *testing.T) {
-	runScript(t, func(w *world) {
-		w.found(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 1})
-		operator := w.operators[0]
-		w.configure("max-txn-ops", "99")
-		w.sleep(second)
-
-		submitFor := func(op []byte) func(*node) *wire.Frame {
-			return func(*node) *wire.Frame { return control.Packet{Body: &control.SubmitFor{Op: op}}.Frame(w.cluster()) }
-		}
-		p, op := w.harmlessSubmit()
-		w.requireRuns(false, "a proposal that a client hands to the members", p, w.users[0], submitFor(op))
-		slots, unsigned := len(w.truth.ledger(0).slots), *p
-		unsigned.Signatures = nil
-		for _, junk := range []control.Op{&control.Submit{Proposal: unsigned}, &control.Version{}} {
-			w.requireRuns(false, "an operation that nobody has signed", p, operator, submitFor(control.EncodeOp(0, junk)))
-		}
-		w.require(len(w.truth.ledger(0).slots) == slots, "access: the members have submitted an operation that nobody has signed")
-
-		w.requireRuns(true, "a proposal that an operator hands to the members", p, operator, submitFor(op))
-	})
-}
-
 func TestRestoreWithATemporaryKey(t *testing.T) {
 	if !slices.ContainsFunc([]uint64{1, 3}, func(seed uint64) bool {
 		covered := run(t, "restores", seed, nil).Coverage
