@@ -135,7 +135,8 @@ func TestRestoreReplacesAHiddenTarget(t *testing.T) {
 	requireReplaced := func(dir string) {
 		for _, target := range targets {
 			target += " --dir " + dir
-			c.tagma("restore monday --yes " + target)
+			c.exits(1, "has deleted the users", "restore monday --yes "+target)
+			c.tagma("restore monday --yes --restore-access " + target)
 			c.tagma("put new v " + target)
 			if got := c.cli.Output(strings.Fields("get a z " + target)...); strings.Join(strings.Fields(got), " ") != "k saved new v" {
 				t.Errorf("%s has %q", target, got)
@@ -149,8 +150,9 @@ func TestRestoreReplacesAHiddenTarget(t *testing.T) {
 		c.tagma("verify after-" + dir)
 	}
 	c.stop("old/node-*")
-	c.exits(0, "tagma restore BACKUP", "migrate --from old/node-0 --operator old/operator --dir new --spare-keys --node "+testport.Address(t))
+	c.exits(0, "--yes --restore-access`", "migrate --from old/node-0 --operator old/operator --dir new --spare-keys --node "+testport.Address(t))
 	c.start("new/node-*")
+	c.tagma("put early v --keyspace half --dir new") // so it exists again, and is open
 	requireReplaced("new")
 	c.start("old/node-*") // which is as an upgrade leaves it
 	requireReplaced("old")

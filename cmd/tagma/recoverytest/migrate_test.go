@@ -295,7 +295,7 @@ func TestMigrationCancelsADeleteFirstRestore(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
 	c := unpackOld(t, compat.UnfinishedKilled)
-	c.exits(0, "run `tagma restore BACKUP --keyspace copy --dir new --yes`", "migrate --from old/node-0 old/node-1 --dir new")
+	c.exits(0, "run `tagma restore BACKUP --keyspace copy --dir new --yes --restore-access`", "migrate --from old/node-0 old/node-1 --dir new")
 	testcluster.Attach(t, c.path("new")).StartAll(testcluster.Tagma(t))
 	if text := c.exits(0, "", "get ! --from-key --keyspace copy"); text != "" {
 		t.Errorf("the target has %q", text)

@@ -195,7 +195,7 @@ func TestRestoreLosesNoLastCopy(t *testing.T) {
 		t.Error("a dry run has written the lock")
 	}
 	c.exits(0, "keeping 000001", "backup prune series --keep 1")
-	c.tagma("restore " + first + " --keyspace default --yes")
+	c.tagma("restore " + first + " --keyspace default --yes --restore-access")
 	c.exits(0, "saved", "get k")
 
 	c.tagma("put k newest")

@@ -51,7 +51,7 @@ func finishWork(c *operated) {
 		Output("txn", "--table", "bank", "--dir", c.Dir, "--timeout", "1m")
 	checkBank(t, bank, 40)
 
-	c.run("restore", listSeries(t, c.Dir, "series", 3)[1], "--keyspace", "archive", "--as", "copy", "--yes")
+	c.run("restore", listSeries(t, c.Dir, "series", 3)[1], "--keyspace", "archive", "--as", "copy", "--yes", "--restore-access")
 	checkBlobs(t, c.Dir, "archive")
 	checkBlobs(t, c.Dir, "copy")
 	output(t, "", c.tagma, "verify", c.continueSeries("series", 3))

@@ -147,7 +147,8 @@ func (w *clusterWriter) migrationNotes() []string {
 		notes = append(notes, fmt.Sprintf("warning: the unfinished restore of %s is cancelled, and its data is unchanged; %s", catalog.Describe(r.Target), w.restoreAdvice(r.Target)))
 	}
 	for _, name := range s.Restoring {
-		notes = append(notes, fmt.Sprintf("warning: the unfinished restore of %s is cancelled, which leaves it empty; %s", catalog.Describe(name), w.restoreAdvice(name)))
+		notes = append(notes, fmt.Sprintf("warning: the unfinished restore of %s is cancelled, which leaves it empty and without users; %s, "+
+			"which brings back the backup's users, or leaves the data open if it has none", catalog.Describe(name), w.restoreAdvice(name, "--restore-access")))
 	}
 	for _, n := range s.Directory.Nodes {
 		if s.Directory.Convicted(n.ID) && len(n.Groups) > 0 && !slices.Contains(w.to.Pardoned, n.Address) {
@@ -159,7 +160,7 @@ func (w *clusterWriter) migrationNotes() []string {
 }
 
 // restoreAdvice names the command that restores a keyspace, or the table whose home it is.
-func (w *clusterWriter) restoreAdvice(target string) string {
+func (w *clusterWriter) restoreAdvice(target string, flags ...string) string {
 	words := []string{"--keyspace", target}
 	if keyspace, table, ok := catalog.TableOf(target); ok && strings.HasSuffix(target, "/") {
 		words = []string{"--keyspace", keyspace, "--table", table}
@@ -167,5 +168,5 @@ func (w *clusterWriter) restoreAdvice(target string) string {
 	if w.to.Dir != "" {
 		words = append(words, "--dir", w.to.Dir)
 	}
-	return "once the new cluster runs, run `tagma restore BACKUP " + shell.Line(append(words, "--yes")...) + "`"
+	return "once the new cluster runs, run `tagma restore BACKUP " + shell.Line(slices.Concat(words, []string{"--yes"}, flags)...) + "`"
 }

@@ -25,7 +25,7 @@
 //
 // A restore that would change no key, user or role does nothing. If the present data cannot be downloaded, everything counts
 // as different, and the restore goes on only if no users are at stake.
-// A target that an unfinished directory.RestoreKeyspaces has hidden is replaced like any other. Its users are gone.
+// A target that an unfinished directory.RestoreKeyspaces has hidden has lost its users, so it needs --restore-access.
 // A restored table is also entered in its keyspace's list of tables, so that list needs no restore of its own.
 // A DynamoDB table loses its TTL (dynamodb.go), also when package recovery restores it (offline.go).
 // With an operator's key in an SSH agent, a restore causes two prompts, to connect and to approve, and a temporary key uploads.

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/kv"
@@ -24,6 +25,7 @@ import (
 //  3. Otherwise only the backup has any. They return once the operator has seen their names (approval.go).
 //
 // If rule 2 or 3 would create an open table in a protected keyspace, the table gets that keyspace's root user instead.
+// No rule applies to a target whose users were deleted by a restore that never finished, because nobody chose to give them up.
 //
 // For example, "shop" has the users ann and bob on Monday, and ann is deleted on Tuesday. Monday's backup is then
 // restored with bob alone, both over "shop" and as "copy". Ann returns only if "shop" itself has been deleted.
@@ -74,6 +76,13 @@ func (c accessChooser) inBackup(condition func(accessRows) bool) bool {
 		head, _ := k.saved.Get(headKey)
 		return condition(accessRows{head: head})
 	})
+}
+
+// lostUsers reports whether the target's last restore has deleted it with its users, and has not finished.
+// Only a directory.RestoreKeyspaces leaves a keyspace in such a state.
+func (c accessChooser) lostUsers() bool {
+	last := c.plan.keyspaces[0].state
+	return last.Unfinished() || last.Stage == control.RestoreCancelled
 }
 
 // read downloads further groups only where a cheaper question leaves doubt.
@@ -152,6 +161,9 @@ func (c accessChooser) choose(now presentAccess) (keptAccess, error) {
 	targetHasRules := now.target.home.hasRules() || slices.ContainsFunc(c.compared.access, accessRows.hasRules)
 	switch {
 	case c.RestoreAccess:
+	case c.lostUsers() && !now.target.enabled() && !c.KeepAccess:
+		return nil, advice.Refuse(orRestoreAccess+"; the data is then open if it was when the backup was taken",
+			"an unfinished restore has deleted the users of %s, so they cannot be kept", c.targetName())
 	case now.target.exists && protected && !now.target.enabled() && !c.KeepAccess:
 		return nil, c.refuseToOpen(c.targetName())
 	case now.target.exists && !targetHasRules && !c.inBackup(accessRows.hasRules) && !c.KeepAccess:
@@ -227,7 +239,7 @@ func (c accessChooser) isApproved() bool {
 }
 
 func (c accessChooser) noUsersAtStake(ctx context.Context) bool {
-	return !c.inBackup(accessRows.hasRules) && c.hasNoRules(ctx, string(c.command.Target)) &&
+	return !c.lostUsers() && !c.inBackup(accessRows.hasRules) && c.hasNoRules(ctx, string(c.command.Target)) &&
 		(!c.hasOriginal() || c.hasNoRules(ctx, string(c.command.Source))) &&
 		(!c.command.Table || c.isOpen(ctx, c.Keyspace))
 }
