@@ -66,7 +66,10 @@ func readConfig(ctx context.Context, t timing) (c config, err error) {
 	if c.env, err = awsconfig.NewEnvConfig(); err != nil {
 		return c, invalidSetting(err)
 	}
-	if c.configFile, c.credentialsFile, err = readSharedFiles(ctx, c.env); err != nil {
+	c.configFile, c.credentialsFile, err = readSharedFiles(ctx, c.env)
+	defer c.configFile.removeCopy()
+	defer c.credentialsFile.removeCopy()
+	if err != nil {
 		return c, err
 	}
 	name := cmp.Or(c.env.SharedConfigProfile, defaultProfile)

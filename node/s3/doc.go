@@ -17,6 +17,7 @@
 //   - use_fips_endpoint and use_dualstack_endpoint apply if no endpoint is set. Below "s3 =", only addressing_style,
 //     use_accelerate_endpoint and use_dualstack_endpoint have an effect, and others such as max_bandwidth cause a warning.
 //   - A credential_process runs with sh for up to 10 minutes. If there is no shell, it is split at spaces.
+//   - A file with a byte order mark, in UTF-16 or with CR line ends is converted, in a temporary file that only its owner can read.
 //   - At most 4 MiB are read of each file and of a credential_process, and 16 MiB of a service's answer.
 //   - Uploads are checked with Content-MD5, whatever request_checksum_calculation says, because every store knows it.
 //   - max_attempts and retry_mode have no effect. Failed requests are retried for 13 s, and stalled ones for 1 to 17 minutes, depending on the

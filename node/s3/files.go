@@ -25,6 +25,35 @@ const maxInput = 4 << 20
 type sharedFile struct {
 	paths []string // for the SDK: one, or none if the file is missing or ignored; never nil, which selects its default
 	text  string
+
+	converted bool // the path is that of a temporary copy, because the SDK cannot read the file's encoding
+}
+
+// convertedFile writes a file's text as the SDK reads it: in UTF-8 without a byte order mark, and with LF at line ends.
+func convertedFile(raw []byte) (sharedFile, error) {
+	text, err := input.DecodeText(raw)
+	if err != nil {
+		return sharedFile{}, err
+	} else if bytes.IndexByte(text, 0) >= 0 {
+		return sharedFile{}, errors.New("it has a zero byte")
+	}
+	f, err := asowner.CreateTemp(os.TempDir(), "tagma-aws-")
+	if err != nil {
+		return sharedFile{}, err
+	}
+	file := sharedFile{[]string{f.Name()}, strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), true}
+	_, err = f.WriteString(file.text)
+	if err = cmp.Or(err, f.Close()); err != nil {
+		file.removeCopy()
+	}
+	return file, err
+}
+
+// removeCopy must follow the SDK's loader at once, because the copy may have keys.
+func (f sharedFile) removeCopy() {
+	if f.converted {
+		_ = asowner.Remove(f.paths[0]) // only its owner can read it
+	}
 }
 
 // readSharedFiles reads the files before the SDK does. The SDK has no limit on their size, and it silently
@@ -54,10 +83,14 @@ func readSharedFile(path string) (sharedFile, error) {
 			"cannot read AWS's configuration: %v", err)
 	case bytes.HasPrefix(text, []byte("\ufeff")), bytes.IndexByte(text, 0) >= 0,
 		bytes.IndexByte(text, '\n') < 0 && bytes.IndexByte(text, '\r') >= 0:
-		return none, inaccessible("save it as UTF-8 without a byte order mark, and with LF or CRLF line ends",
-			"AWS's SDK cannot read the encoding of %s", path)
+		file, err := convertedFile(text)
+		if err != nil {
+			return none, inaccessible("save it as UTF-8 without a byte order mark, and with LF or CRLF line ends",
+				"AWS's SDK cannot read the encoding of %s, and it cannot be converted: %v", path, err)
+		}
+		return file, nil
 	}
-	return sharedFile{[]string{path}, string(text)}, nil
+	return sharedFile{paths: []string{path}, text: string(text)}, nil
 }
 
 // readForSDK returns a file that the SDK will read again, and without a limit. So it refuses a pipe.

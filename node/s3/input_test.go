@@ -37,6 +37,20 @@ func TestLineEndsDoNotMatter(t *testing.T) {
 	}
 }
 
+func TestConvertedFilesAreRemoved(t *testing.T) {
+	f, temporary := newFixture(t), t.TempDir()
+	writeFile("AWS_CONFIG_FILE", "\ufeff[default]\n")
+	writeFile("AWS_SHARED_CREDENTIALS_FILE", "\ufeff[default]\n"+profileKeys)
+	t.Setenv("TMPDIR", temporary)
+	must(f.config())
+	t.Setenv("AWS_PROFILE", "gone")
+	_, err := f.config()
+	requireError(t, err, `no profile "gone"`)
+	if left := must(os.ReadDir(temporary)); len(left) > 0 {
+		t.Errorf("copies of the files are left: %v", left)
+	}
+}
+
 func TestMissingCertificatesAreNamed(t *testing.T) {
 	f := newFixture(t)
 	t.Setenv("AWS_CA_BUNDLE", filepath.Join(t.TempDir(), "absent"))

@@ -95,8 +95,10 @@ var unusedSettings = []Case{
 var syntax = []Case{
 	{Name: "CRLF", Config: "[default]\r\nregion = north\r\n", Credentials: strings.ReplaceAll(head+keys, "\n", "\r\n"), Want: "file in north"},
 	{Name: "plain", Credentials: head + keys + "aws_session_token = token\n", Want: "file+token"},
-	{Name: "byte order mark and CRLF", Config: "\ufeff[default]\r\nregion = north\r\n", Credentials: "\ufeff" + strings.ReplaceAll(head+keys, "\n", "\r\n"), Warning: "without a byte order mark"},
-	{Name: "UTF-16", Credentials: "\xff\xfe" + strings.Join(strings.Split(head+keys, ""), "\x00") + "\x00", Warning: "save it as UTF-8"},
+	{Name: "byte order mark and CRLF", Config: "\ufeff[default]\r\nregion = north\r\n", Credentials: "\ufeff" + strings.ReplaceAll(head+keys, "\n", "\r\n"), Want: "file in north"},
+	{Name: "UTF-16", Credentials: "\xff\xfe" + strings.Join(strings.Split(head+keys, ""), "\x00") + "\x00", Want: "file"},
+	{Name: "UTF-16 without a byte order mark", Credentials: strings.Join(strings.Split(head+keys, ""), "\x00") + "\x00", Warning: "save it as UTF-8"},
+	{Name: "CR", Credentials: strings.ReplaceAll(head+keys, "\n", "\r"), Want: "file"},
 	{Name: "colons and quotes", Credentials: head + "aws_access_key_id: 'file'\naws_secret_access_key=\"secret\" ; old", Want: "file"},
 	{Name: "upper case", Credentials: head + "AWS_ACCESS_KEY_ID = file\nAWS_SECRET_ACCESS_KEY = secret\n", Want: "file"},
 	{Name: "secret with #", Credentials: head + "aws_access_key_id = file\naws_secret_access_key = a#b;c # comment\n", Secret: "a#b;c", Want: "file"},
