@@ -165,7 +165,7 @@ type GroupState = workcopy.GroupState
 type BackupProgress = backups.Progress
 
 // BackupCluster creates the directory to with a backup of a running cluster, as
-// `tagma backup DIR` does. It works for any machine, and needs protocol version 2. The key
+// `tagma backup DIR` does. It works for any machine. The key
 // in o must have the backup right, or be an operator's while the threshold is 1.
 //
 // The backup has every write that was acknowledged before the call. Each keyspace is a

@@ -28,7 +28,7 @@ func (h *Host) Receive(from Source, f *wire.Frame) (worth bool) {
 		return h.receiveRetired(from, f)
 	}
 	if f.SharesSignature() && !h.exec.Has(protocol.SharedSignatures) {
-		// Earlier builds cannot decode even the frame, so a malformed one must not become evidence either.
+		// This version does not know the frame, so a malformed one must not become evidence either.
 		return h.awaitUpgrade(from)
 	}
 	m, verdict, err := h.replica.AdmitFrame(from.Replica, f)

@@ -67,7 +67,7 @@ func (c *Client) ShareTiming(t *Timing) {
 }
 
 // DisableBackoff makes the session retry reads on fixed timers, and resubmit at once what a
-// reply leaves out. Saved simulator runs of protocols 1 and 2 depend on that.
+// reply leaves out. Tests compare the back-off with that.
 func (c *Client) DisableBackoff() { c.fixedTimers = true }
 
 // noteExecuted learns from a request that has just been answered.

@@ -6,7 +6,7 @@ import "github.com/tagma-db/tagma/internal/base/wire"
 var busyMark = wire.Digest{'b', 'u', 's', 'y'}
 
 // MarkBusy says that an operation of an indexed read found the replica's round used up.
-// Earlier releases see only that it is to be retried.
+// The item is still one to retry.
 func (x *ReadItem) MarkBusy() { x.Kind, x.Digest = ReadRetry, busyMark }
 
 // IsBusy reports whether the item has the mark of MarkBusy.
@@ -16,5 +16,5 @@ func (x *ReadItem) IsBusy() bool { return x.Kind == ReadRetry && x.Digest == bus
 const HeldOffset = 1 << 63
 
 // MarkHeld turns an answer without items into a notice that the read waits for its client's share. The real
-// answer follows. Clients of earlier releases find no question with the notice's nonce, and drop it.
+// answer follows. No question has the notice's nonce, so it never counts as an answer.
 func (a *ReadAnswer) MarkHeld() { a.Nonce += HeldOffset }

@@ -9,9 +9,9 @@ import (
 
 // ReadPoint makes a Read an indexed one, and says which state it should see.
 //
-// It travels as the last operation. A replica that understands it answers that operation with an item that
-// names the slot which it has read. A replica of an earlier release answers that it is malformed, and reads
-// its present state for the other operations. Either answer is a valid vote.
+// It travels as the last operation. A replica answers that operation with an item that names the slot which
+// it has read. An answer that calls it malformed counts as one about the present state for the other
+// operations. Either answer is a valid vote.
 type ReadPoint struct {
 	Slot Seq  // read the state after this slot if possible; 0: the present state
 	Long bool // run the only operation in a worker; otherwise refuse the operations that take long
@@ -77,7 +77,7 @@ func (a *ReadAnswer) SlotRead() (slot Seq, indexed bool) {
 }
 
 // OfferRowDigests follows AnswerPoint, and says that the replica understands ReadPoint.RowDigests.
-// It changes the kind of that item, which earlier releases ignore.
+// It changes the kind of that item.
 func (a *ReadAnswer) OfferRowDigests() { a.Items[len(a.Items)-1].Kind = ReadRefused }
 
 // OffersRowDigests reports whether the answer is an indexed one with that offer.

@@ -98,7 +98,7 @@ type Mended interface {
 	Finish(rows machine.Rows) []Item
 }
 
-// ExpiryGuard is a Mended of a machine.Timed. It is separate because released programs can implement Mended.
+// ExpiryGuard is a Mended of a machine.Timed.
 type ExpiryGuard interface {
 	// BeforeExpire precedes machine.Timed.Expire, and keeps it from deleting what may not have been due.
 	BeforeExpire(rows machine.Rows, time int64)

@@ -24,6 +24,6 @@
 // The outline keeps keys, lengths, revisions, leases and their order, so it binds all that the encoding does.
 // A false head only makes the digests differ.
 //
-// The package is pure. Clients of release v0.5 know only the hash of all bytes, so packages subscription
-// and pbft negotiate the form.
+// The package is pure. A client may also ask for the hash of all bytes, so the messages of packages
+// subscription and pbft name the form.
 package rowdigest

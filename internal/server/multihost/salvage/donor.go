@@ -41,7 +41,7 @@ func (x *Offer) Code(c *codec.Coder) {
 }
 
 // fragments reports whether the survivor serves the rest of a damaged store, and the slot that this
-// has saved, or 0. The slot begins Spare, which earlier releases ignore.
+// has saved, or 0. The slot begins Spare.
 func (x *Offer) fragments() (slot message.Seq, ok bool) {
 	r := wire.NewReader([]byte(x.Spare))
 	slot = message.Seq(r.U64())
