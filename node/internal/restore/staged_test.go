@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/outcome"
@@ -49,5 +50,14 @@ func TestCancelledRestoreReportsOnlyItsTraceInTheHistory(t *testing.T) {
 	const want = "the restore was cancelled and its target is unchanged, because another restore was approved; the attempt remains in the cluster's history"
 	if v.Code != outcome.ExitUnknown || v.Cause != want || v.Next != "repeat the command" {
 		t.Errorf("got %+v, want exit code 3 and %q", v, want)
+	}
+}
+
+func TestCancellationLeavesAnotherTargetsRestoreAlone(t *testing.T) {
+	other := &directory.StagedRestore{Phase: directory.RestoreUploading}
+	other.Target = "books"
+	err := stagedWith(directory.NoPremise).cancelRunning(t.Context(), other)
+	if err == nil || !strings.Contains(err.Error(), "no running restore") {
+		t.Errorf("got %v", err)
 	}
 }
