@@ -24,7 +24,7 @@ func (e *examination) backup() string {
 
 func (e *examination) restores() string {
 	for _, r := range e.Status.Restores {
-		e.found(Problem, e.command("events")+"  # names its backup", "%s; repeat its `tagma restore` command with --yes, and with the same backup or any other that has it", r)
+		e.found(Problem, e.command("events")+"  # names its backup", "%s; repeat its `tagma restore` command with --yes --restore-access, and with the same backup or any other that has it", r)
 	}
 	summary := fmt.Sprintf("%d unfinished", len(e.Status.Restores))
 	if r := e.Status.Staged; r != nil {

@@ -127,7 +127,7 @@ func Collect(ctx context.Context, src Source) Facts {
 		return f
 	}
 	f.AllKeyspaces = complete
-	listing.Go(func() { f.Security.OpenTables = findOpenTables(ctx, src, listed) })
+	listing.Go(func() { f.Security.OpenTables = findOpenTables(ctx, src, listed, f.Status.Restores) })
 	f.Histories = health.Each(keyspaces, func(k health.Keyspace) History {
 		c := src.Client.Keyspace(k.Name).As(src.User)
 		h, err := readHistory(func(op kv.Op) (kv.Result, error) { return c.Execute(ctx, op) })

@@ -22,13 +22,15 @@ type OpenTables struct {
 }
 
 // findOpenTables checks the keyspaces whose index of tables is among those listed, and src.Keyspace.
-func findOpenTables(ctx context.Context, src Source, listed []health.Keyspace) []OpenTables {
+// It leaves out the hidden ones, whose reads would only time out.
+func findOpenTables(ctx context.Context, src Source, listed []health.Keyspace, hidden []health.Restore) []OpenTables {
 	parents := []string{cmp.Or(src.Keyspace, client.DefaultKeyspace)}
 	for _, k := range listed {
 		if parent, ok := strings.CutSuffix(k.Name, catalog.IndexSuffix); ok && parent != "" {
 			parents = append(parents, parent)
 		}
 	}
+	parents = slices.DeleteFunc(parents, func(name string) bool { return slices.Contains(hidden, health.Restore(name)) })
 	slices.Sort(parents)
 	found := health.Each(slices.Compact(parents), func(keyspace string) OpenTables {
 		x, c := OpenTables{Keyspace: keyspace}, src.Client.Keyspace(keyspace)
