@@ -63,6 +63,13 @@ func TestLinter(t *testing.T) {
 	withoutColumns := regexp.MustCompile(`(\.go:\d+):\d+`).ReplaceAllString(strings.TrimSpace(string(out)), "$1")
 	want(t, slices.Sorted(strings.Lines(withoutColumns)),
 		"internal/base/auth/auth.go:1: package-comments: should have a package comment",
+		"internal/base/wire/new.go:2: Error return value is not checked",
+		"internal/base/wire/new.go:2: func added is unused",
+		"internal/pbft/doc.go:5: import 'math/rand/v2' is not allowed",
+		"internal/pbft/doc.go:6: import 'os' is not allowed",
+		"internal/pbft/doc.go:7: import 'unsafe' is not allowed",
+		"internal/pbft/doc.go:8: import 'example.org/m' is not allowed",
+		"internal/pbft/doc.go:9: import 'sync' is not allowed",
 		"kv/access_test.go:3: Function 'TestAuthority' is too long",
 		"kv/change.go:3: Function 'long' is too long",
 		"kv/clash.go:4: Function 'init' is too long",
@@ -73,13 +80,6 @@ func TestLinter(t *testing.T) {
 		"kv/execute_test.go:6: use of `time.Sleep` forbidden",
 		"kv/execute_test.go:7: use of `t.Skip` forbidden",
 		"node/doc.go:5: use of `t.Skip` forbidden",
-		"internal/pbft/doc.go:5: import 'math/rand/v2' is not allowed",
-		"internal/pbft/doc.go:6: import 'os' is not allowed",
-		"internal/pbft/doc.go:7: import 'unsafe' is not allowed",
-		"internal/pbft/doc.go:8: import 'example.org/m' is not allowed",
-		"internal/pbft/doc.go:9: import 'sync' is not allowed",
 		"sim/internal/new/doc.go:3: import 'math/rand' is not allowed",
-		"internal/base/wire/new.go:2: Error return value is not checked",
-		"internal/base/wire/new.go:2: func added is unused",
 	)
 }
