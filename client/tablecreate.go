@@ -116,9 +116,6 @@ func (c *Client) createTable(ctx context.Context, name string, o TableOptions, f
 	if errors.Is(opening, errUnfinishedTable) {
 		_ = abandonCreations(ctx, home, "") // otherwise the table's deletion does it
 	}
-	if d.ordered() {
-		_ = c.ControlPlane().CorrectIndex(ctx, name) // otherwise a gateway's next listing does it
-	}
 	return t, nil
 }
 

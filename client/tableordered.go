@@ -11,8 +11,8 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// CreateOrdered is CreateTable for the rows of a DynamoDB table, with the route separator "/". From protocol version 8
-// on, the table is ordered (see package shard), and earlier releases cannot open it. shards may be 0. The result is raw.
+// CreateOrdered is CreateTable for the rows of a DynamoDB table, with the route separator "/".
+// The table is ordered (see package shard). shards may be 0. The result is raw.
 func (p ControlPlane) CreateOrdered(ctx context.Context, name string, shards int) (*Table, error) {
 	c := p.Client
 	t, err := c.createTable(ctx, name, TableOptions{TableLayout: TableLayout{Shards: shards, RouteSeparator: "/"}}, orderedFormat)

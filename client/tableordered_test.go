@@ -149,7 +149,7 @@ func (m *model) expectIndex(c *Client, keys ...string) {
 	}
 }
 
-func TestIndexHidesAnOrderedTableFromEarlierReleases(t *testing.T) {
+func TestIndexMayListATableUnderBothKeys(t *testing.T) {
 	m, ctx := newModel(t, protocol.Newest), t.Context()
 	c := m.client(firstKey, unlimited)
 	leaveKey := func(key string) { // as a creator that fails
@@ -158,7 +158,6 @@ func TestIndexHidesAnOrderedTableFromEarlierReleases(t *testing.T) {
 	}
 	_, err := c.CreateTable(ctx, "t-2", TableOptions{})
 	m.must(err)
-	leaveKey("t")
 	m.createOrdered(1)
 	m.expectIndex(c, "t-2", "t/")
 

@@ -31,8 +31,7 @@ const (
 	Ordered = 3 // it grows, and is a shard.Table that is Ordered
 )
 
-// orderedSuffix follows the name of an Ordered table in the index. Releases before v0.8 cannot list any table if
-// one of them has an unknown format, but they skip a key that is no valid name.
+// orderedSuffix follows the name of an Ordered table in the index.
 const orderedSuffix = "/"
 
 // IndexKey returns the key under which the index lists a table.

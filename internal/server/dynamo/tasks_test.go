@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -128,15 +127,8 @@ func TestGatewayFindsAKeyThatMayDoTheWork(t *testing.T) {
 	}
 	server, err := dynamo.New(dynamo.Options{Keyspace: w.keyspace, Clients: clients, Tick: tick})
 	w.must(err)
-	index := w.client.Keyspace(w.keyspace + catalog.IndexSuffix)
-	_, _, err = index.Put(t.Context(), kv.Put{Key: catalog.IndexKey("items", false)}) // which only the last key may delete
-	w.must(err)
 	(&gateway{world: w, server: server}).maintain()
 	w.awaitSettled()
-	testcluster.Until(t, "the index has lost the plain name", func() bool {
-		_, found, err := index.Get(t.Context(), catalog.IndexKey("items", false))
-		return err == nil && !found
-	})
 
 	cluster.Submit(operator, &directory.RevokeClient{Key: keys[2], Name: "first"})
 	testcluster.Until(t, "the key is revoked", func() bool {

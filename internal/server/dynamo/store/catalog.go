@@ -181,39 +181,16 @@ func (s *Store) drop(ctx context.Context, t *Table) error {
 }
 
 // listed returns the names of the keyspace's Tagma tables, and of some whose creation has failed, in ascending order.
-// plain has those that the index lists as it does tables that are not ordered.
-func (s *Store) listed(ctx context.Context) (names []string, plain map[string]bool, _ error) {
-	all, plain := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, KeysOnly: true}, map[string]bool{}
+func (s *Store) listed(ctx context.Context) (names []string, _ error) {
+	all := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, KeysOnly: true}
 	err := s.client.Keyspace(s.keyspace+catalog.IndexSuffix).Pages(ctx, all, func(page kv.RangeReply, _ int64) error {
 		for _, pair := range page.KVs {
-			name := catalog.NameOf(pair.Key)
-			names = append(names, name)
-			if name == string(pair.Key) {
-				plain[name] = true
-			}
+			names = append(names, catalog.NameOf(pair.Key))
 		}
 		return nil
 	})
 	slices.Sort(names)
-	return slices.Compact(names), plain, err
-}
-
-// correctIndex corrects the plain names of those tables that one of some Stores knows to be ordered.
-//
-// Clients of v0.7 can list no table while the index has such a name. A gateway of v0.7 leaves it
-// when it loses a race for the table's creation, as may the operator who restores the table.
-func (s *Store) correctIndex(ctx context.Context, plain map[string]bool, caches ...*Store) {
-	wrong := map[string]bool{}
-	for _, cache := range caches {
-		for _, stored := range cache.known() {
-			if t := cache.cached(stored); t != nil && plain[stored] && t.rows.ControlPlane().IsOrdered() {
-				wrong[stored] = true
-			}
-		}
-	}
-	for stored := range wrong {
-		_ = s.client.ControlPlane().CorrectIndex(ctx, stored) // a key that may not write leaves it to others
-	}
+	return slices.Compact(names), err
 }
 
 // tablesAtOnce is how many tables List reads concurrently.
@@ -230,11 +207,10 @@ func (s *Store) List(ctx context.Context, after string, limit int) (names []stri
 
 // ListIf is List for the schemas that are wanted.
 func (s *Store) ListIf(ctx context.Context, after string, limit int, wanted func(*schema.Table) bool) (tables []*schema.Table, more bool, err error) {
-	stored, plain, err := s.listed(ctx)
+	stored, err := s.listed(ctx)
 	if err != nil {
 		return nil, false, err
 	}
-	s.correctIndex(ctx, plain, s)
 	// The order of shortened names is only known from their schemas, but each begins like its table's name.
 	slices.SortFunc(stored, func(a, b string) int { return strings.Compare(knownStart(a), knownStart(b)) })
 	stored = slices.DeleteFunc(stored, func(name string) bool {

@@ -46,8 +46,6 @@ func (c *keyChoice) fail(err error, keys int) (atOnce bool) {
 type rounds struct {
 	stores []*Store // one for each key
 	lister keyChoice
-	// corrector is the key that may correct the index in this round. The keys take turns, so that one with the rights comes to it.
-	corrector int
 
 	mu     sync.Mutex
 	tables map[string]*keyChoice // those of the present round, by stored name
@@ -98,11 +96,9 @@ func (r *rounds) run(ctx context.Context) {
 // list returns the stored names of the tables. If it fails, the next round tries again.
 func (r *rounds) list(ctx context.Context) []string {
 	for {
-		names, plain, err := r.stores[r.lister.key].listed(ctx)
+		names, err := r.stores[r.lister.key].listed(ctx)
 		if err == nil {
 			r.lister.refusals = 0
-			r.stores[r.corrector].correctIndex(ctx, plain, r.stores...)
-			r.corrector = (r.corrector + 1) % len(r.stores)
 			return names
 		}
 		if !r.lister.fail(err, len(r.stores)) {

@@ -26,15 +26,12 @@ type lock struct {
 	Until int64  `json:"until"` // the cluster's time, in milliseconds
 }
 
-// position is how far a task has come.
-//
-// Gateways of v0.7 go in key order, and store their progress in a field "next". Each release drops the other's field
-// when it writes the row, and starts the task again if its own is missing. So no position outlasts work of the other release.
+// position is how far a task has come. A row that v0.7 has left has a field "next" in place of Walk, so its task starts again.
 type position struct {
 	Job   string              `json:"job,omitzero"`   // what Walk belongs to
 	Walk  *shardwalk.Position `json:"walk,omitzero"`  // the first row that is not done; nil at the start
 	Ended int64               `json:"ended,omitzero"` // the cluster's time after the last sweep, in milliseconds
-	// Only the task that counts has these, and gateways of v0.7 never write its row.
+	// Only the task that counts has these.
 	Counting *Tally `json:"counting,omitzero"` // of the rows before Walk
 	Counted  *Tally `json:"counted,omitzero"`  // by the last whole pass
 }
