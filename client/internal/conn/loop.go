@@ -189,13 +189,13 @@ func (l *loop) take(now message.Ticks) {
 // admit starts or ends a held call, and reports whether it did.
 func (l *loop) admit(k *Call, now message.Ticks, ready bool) bool {
 	var err error
-	switch denial := l.forbidden(k); {
+	switch denial, tooOld := l.forbidden(k), l.r.version.refusal(); {
 	case k.locate:
 		if k.deadline > now && !l.located(now) {
 			return false
 		}
-	case l.r.version.refusal() != nil:
-		err = l.r.version.refusal()
+	case tooOld != nil:
+		err = tooOld
 	case denial != nil && l.confirmed(now):
 		err = denial
 	case denial == nil && ready && k.reach:
