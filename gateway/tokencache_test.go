@@ -3,6 +3,7 @@ package gateway
 import (
 	"crypto/aes"
 	"crypto/cipher"
+	"encoding/binary"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -52,5 +53,18 @@ func TestAFullTokenCacheTakesFromTheUserWhoHasTheMost(t *testing.T) {
 	}
 	if a, b := c.byUser["a"].Len(), c.byUser["b"].Len(); a != 3 || b != 3 || log.evicted[tokenLimit].Load() != 3 || log.refused[tokenLimit].Load() != 15 {
 		t.Errorf("the users keep %d and %d tokens, after %d evictions and %d refusals", a, b, log.evicted[tokenLimit].Load(), log.refused[tokenLimit].Load())
+	}
+}
+
+func TestTokenOfAGatewayOfV08IsAccepted(t *testing.T) {
+	block, err := aes.NewCipher(make([]byte, 32))
+	must(t, err)
+	sealed, err := cipher.NewGCMWithRandomNonce(block)
+	must(t, err)
+	who := login{user: "agent"}
+	text := append(binary.BigEndian.AppendUint64(nil, uint64(time.Now().Unix())|1<<40), who.salt[:]...)
+	token := tokenText.EncodeToString(sealed.Seal(nil, nil, append(text, who.user...), nil))
+	if s, ok := (&users{sealed: sealed}).open(token); !ok || s.login != who {
+		t.Errorf("the token stands for %v, %t", s, ok)
 	}
 }

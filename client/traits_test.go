@@ -1,0 +1,42 @@
+package client
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+func TestMarksReachTheCallsOfDerivedClients(t *testing.T) {
+	m, ctx, key := newModel(t, protocol.Newest), t.Context(), []byte("k")
+	m.create(byFirstPart)
+	var fanOut, query atomic.Bool // of the last call
+	c := standIn(t, firstKey, func(keyspace []byte, k *conn.Call) conn.Outcome {
+		fanOut.Store(k.FanOut)
+		query.Store(k.Query)
+		return m.execute(auth.NewSigner(testKey(firstKey)).Public(), keyspace, k)
+	})
+	table, err := c.Table(ctx, "t")
+	m.must(err)
+	for _, row := range []struct {
+		name  string
+		store txStore
+		want  bool
+	}{
+		{"many calls", c.readerOf(2), true},
+		{"another keyspace", c.ControlPlane().FanOut(2).Keyspace("other"), true},
+		{"a shard", table.readerOf(2), true},
+		{"one call", table.readerOf(1), false},
+		{"the original client", c, false},
+		{"the original table", table, false},
+	} {
+		if _, _, err := row.store.Get(ctx, key); err != nil || fanOut.Load() != row.want {
+			t.Errorf("%s: the call has FanOut %t (%v)", row.name, fanOut.Load(), err)
+		}
+	}
+	if _, err := c.ControlPlane().ReadQuery(ctx, key); err != nil || !query.Load() {
+		t.Errorf("a query is sent as a plain read (%v)", err)
+	}
+}
