@@ -152,7 +152,7 @@ const (
 	snapshotCheckSpan = 1 << 20  // bytes sent after each check of the caller's role
 )
 
-// Snapshot sends a file of etcdmigrate.WriteSnapshot. It builds the file in TMPDIR, or within the memory
+// Snapshot sends a file of etcdmigrate.Save. It builds the file in TMPDIR, or within the memory
 // budget if that directory is not writable.
 func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, stream grpc.ServerStreamingServer[pb.SnapshotResponse]) error {
 	ctx := stream.Context()

@@ -68,7 +68,7 @@ func tryWrite(ctx context.Context, c *client.Client) (noSpace bool, err error) {
 }
 
 // outOfSpace reports whether the quota or the disks leave no room for a put. It orders
-// nothing, unless the replicas do not report: behind a coordinator, or in the first release.
+// nothing, unless the replicas do not report, as behind a coordinator.
 func (v *vitals) outOfSpace(ctx context.Context) (bool, error) {
 	r, err := v.space.get(ctx, 0)
 	if err != nil && ctx.Err() == nil {

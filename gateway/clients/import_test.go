@@ -187,7 +187,7 @@ func TestImportOfEndedLeases(t *testing.T) {
 	}()
 	for ended := false; !ended; {
 		file := filepath.Join(t.TempDir(), "db")
-		_, err := etcdmigrate.WriteSnapshot(ctx, c, file)
+		_, err := etcdmigrate.Save(ctx, c, file, "")
 		check(t, err)
 		s, err := etcdmigrate.OpenSnapshot(file)
 		check(t, err)

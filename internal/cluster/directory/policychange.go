@@ -127,15 +127,6 @@ func (c *Copy) ProvePolicy(have uint64) Proof {
 // ProveProtocol returns the proof of the row that names the protocol version.
 func (c *Copy) ProveProtocol() Proof { return c.Prove(policyTailRow) }
 
-// ProvenProtocol returns the version that a verified row names, or 0.
-func ProvenProtocol(r Row) int {
-	var tail policyTail
-	if r.Key != policyTailRow || codec.Decode(r.Value, &tail) != nil {
-		return 0
-	}
-	return tail.Protocol
-}
-
 // ExpandPolicy undoes ProvePolicy in untrusted proofs, which must be verified afterwards. It
 // leaves out a change that does not fit the reader's policy, which may be nil or have become newer.
 // encoded is the PolicyRow of that policy, or nil.

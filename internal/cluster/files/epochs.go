@@ -44,19 +44,6 @@ func ReadEpochs(dir string, g *Genesis) (chain []*message.Closing, err error) {
 	return m.Chain, nil
 }
 
-// ReadConfig returns the latest configuration recorded in a client directory.
-func ReadConfig(directory string) (*message.Config, error) {
-	g, err := ReadGenesis(filepath.Join(directory, GenesisFile))
-	if err != nil {
-		return nil, err
-	}
-	m, err := g.readMembers(directory)
-	if err != nil {
-		return nil, err
-	}
-	return m.Config, nil
-}
-
 // readMembers follows the chain from the genesis to the last recorded epoch.
 func (g *Genesis) readMembers(dir string) (*Epoch, error) {
 	cfg, err := g.Config()

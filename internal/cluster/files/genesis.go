@@ -28,11 +28,10 @@ import (
 
 // Constants of the genesis format.
 const (
-	GenesisFormat   = 1
-	ProtocolVersion = 1  // the first version
-	TickMillis      = 10 // milliseconds of a tick
-	GenesisFile     = "genesis.json"
-	KeyFile         = "key.pem"
+	GenesisFormat = 1
+	TickMillis    = 10 // milliseconds of a tick
+	GenesisFile   = "genesis.json"
+	KeyFile       = "key.pem"
 
 	smallGenesis = 1 << 20 // bytes of a genesis file in any layout; see sizeLimit
 )

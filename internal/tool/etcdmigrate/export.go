@@ -8,16 +8,12 @@ import (
 	"errors"
 	"io"
 	"math"
-	"os"
 
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/server/v3/lease/leasepb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/asowner"
-	"github.com/tagma-db/tagma/internal/base/failpoint"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/kv"
@@ -29,7 +25,8 @@ const expiredTTL = 60
 
 var allKeys = kv.Interval{Key: []byte{0}, End: []byte{0}}
 
-// Save is WriteSnapshot through the temporary file path.part, so that path is never incomplete.
+// Save writes the keys, leases, users and roles of a keyspace as an etcd database followed by its SHA-256, and
+// returns the revision of the keys. It uses the temporary file path.part, so that path is never incomplete.
 // Unless rootPassword is empty, root has that password in an etcd that is restored from the file.
 func Save(ctx context.Context, c *client.Client, path, rootPassword string) (revision int64, err error) {
 	outcome.Watch(ctx, path)
@@ -50,27 +47,7 @@ func Save(ctx context.Context, c *client.Client, path, rootPassword string) (rev
 	return revision, err
 }
 
-// WriteSnapshot writes the keys, leases, users and roles of a keyspace to a new or empty file, as an etcd
-// database followed by its SHA-256. It returns the revision of the keys.
-func WriteSnapshot(ctx context.Context, c *client.Client, path string) (revision int64, err error) {
-	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
-		return 0, advice.Refuse("name another file", "%s exists", path)
-	}
-	f, err := asowner.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return 0, err
-	}
-	db, err := openDatabase(f)
-	if err != nil {
-		return 0, err
-	}
-	if revision, _, err = (Scratch{}).writeSnapshot(ctx, c, db, ""); err == nil {
-		err = cmp.Or(f.Sync(), failpoint.Write(path))
-	}
-	return revision, cmp.Or(err, db.Close())
-}
-
-// Export is WriteSnapshot to a temporary file, which it passes to send.
+// Export is Save to a temporary file, which it passes to send.
 func (s Scratch) Export(ctx context.Context, c *client.Client, send func(file io.Reader, size int64) error) error {
 	db, err := s.open()
 	if err != nil {

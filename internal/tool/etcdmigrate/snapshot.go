@@ -49,7 +49,7 @@ type Snapshot struct {
 	AuthEnabled bool
 }
 
-// OpenSnapshot opens a file written by `etcdctl snapshot save` or WriteSnapshot, or the file
+// OpenSnapshot opens a file written by `etcdctl snapshot save` or Save, or the file
 // member/snap/db of a stopped etcd.
 func OpenSnapshot(path string) (*Snapshot, error) {
 	f, err := asowner.Open(path)
