@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 
@@ -38,5 +39,22 @@ func TestMarksReachTheCallsOfDerivedClients(t *testing.T) {
 	}
 	if _, err := c.ControlPlane().ReadQuery(ctx, key); err != nil || !query.Load() {
 		t.Errorf("a query is sent as a plain read (%v)", err)
+	}
+}
+
+func TestKeepRenewsInTheSessionOfTimedKeepAlives(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	used := make(chan *byte, 1) // each session has its own copy of the keyspace's name
+	c := standIn(t, firstKey, func(keyspace []byte, _ *conn.Call) conn.Outcome {
+		if ctx.Err() == nil {
+			used <- &keyspace[0]
+			cancel()
+		}
+		return conn.Outcome{Err: unknown("cut off")}
+	})
+	timed := c.conn.Router.Bind(conn.Binding{Keyspace: DefaultKeyspace, KeepAlives: conn.TimedKeepAlives})
+	if err := c.Keep(ctx, 1); err != nil || <-used != &timed.Name[0] {
+		t.Errorf("the renewal has used another session (%v)", err)
 	}
 }
