@@ -286,7 +286,7 @@ func TestMigrationKeepsEvidenceThatVerifies(t *testing.T) {
 
 	c.exits(0, "hello", "receipt verify old/receipt.json --dir new")
 	c.tagma("migrate --from old/node-0 old/node-1 old/node-2 old/node-3 --dir copy --rehearsal")
-	c.exits(4, "another genesis", "receipt verify old/receipt.json --dir copy") // a copy is no successor
+	c.exits(4, "another genesis", "receipt verify old/receipt.json --genesis copy/operator/genesis.json") // a copy is no successor
 	c.check(os.RemoveAll(c.path("new/operator/predecessors")))
 	c.exits(4, "another genesis", "receipt verify old/receipt.json --dir new")
 }
