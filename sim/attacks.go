@@ -144,17 +144,17 @@ const (
 func (h *hostileClient) unauthorized(kind, id int, signer auth.Signer) []byte {
 	w, cfg := h.w, h.config()
 	key := signerOf(w.result.Seed, "hostile node "+strconv.Itoa(h.count), w.plan.real)
-	switch {
-	case kind == forgedUpgrade:
+	switch kind {
+	case forgedUpgrade:
 		g, u := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch}, protocol.Upgrade{Version: protocol.V2}
 		var consents [][]byte
 		for _, member := range w.signers {
 			consents = append(consents, g.Consent(u, member))
 		}
 		return protocol.Enable(g.Order(u, signer), consents)
-	case kind == forgedChange:
+	case forgedChange:
 		return placement.Sign(cfg.Cluster, w.eras[len(w.eras)-1].conf.Replace(id, identity(id, key.Public()).Node), signer, nil)
-	case kind == forgedRenewal:
+	case forgedRenewal:
 		return control.EncodeOp(0, &control.Renew{Renewal: directory.NewRenewal(cfg.Cluster, forger{signer, cfg.Members[id]}, key)})
 	}
 	p := w.governance.propose(&directory.ReplaceNode{ID: id, With: identity(id, key.Public())})

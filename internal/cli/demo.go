@@ -72,10 +72,7 @@ func (a *app) demoCmd() *cobra.Command {
 					return usage("leave --nodes out, or add --fresh to delete that cluster and its data",
 						"%s holds a cluster of %d nodes, not %d", dir, len(have.Nodes), count)
 				}
-				if err := layout.checkExisting(cmd, have); err != nil {
-					return err
-				}
-				if err := d.CheckServed(); err != nil {
+				if err := cmp.Or(layout.checkExisting(cmd, have), d.CheckServed()); err != nil {
 					return err
 				}
 				count, n = len(have.Nodes), founding.GroupSize(have)

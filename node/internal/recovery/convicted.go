@@ -61,7 +61,7 @@ func (l *layout) excludeConvicted(pardoned []string) error {
 		return err
 	}
 	for _, h := range l.hosts {
-		if convicted[h.Address] && !(l.migration && l.state.holdsReplicas(h.Address)) {
+		if convicted[h.Address] && (!l.migration || !l.state.holdsReplicas(h.Address)) {
 			l.convicted = append(l.convicted, h.Address)
 			l.note("left out %s, which is convicted of lying", h.Address)
 		}
