@@ -28,7 +28,7 @@ func TestOversizedInputIsRefused(t *testing.T) {
 		t.Fatal(stderr)
 	}
 	for _, name := range []string{"huge", "c/node-0/genesis.json", "c/node-1/key.pem", "c/node-2/FORMAT"} {
-		if err := errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, 1<<30)); err != nil {
+		if err := errors.Join(os.WriteFile(name, []byte("text"), 0o600), os.Truncate(name, 1<<30)); err != nil {
 			t.Fatal(err)
 		}
 	}

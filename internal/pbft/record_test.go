@@ -103,7 +103,7 @@ func (anyone) Judge(*message.Request, int64) Admission { return Admissible }
 
 // goldenFrames is one frame of every kind, in order of kinds, by the members of newWorld(4).
 func goldenFrames() (frames []*wire.Frame) {
-	text, err := os.ReadFile("internal/message/testdata/messages.txt")
+	text, err := os.ReadFile("message/testdata/messages.txt")
 	if err != nil {
 		panic(err)
 	}
