@@ -7,11 +7,11 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/sim"
@@ -315,13 +315,20 @@ func mustName(t *testing.T, o sim.CheckOptions, kind, evidence string) string {
 func TestCheckRepeatsOneSeed(t *testing.T) {
 	testenv.Slow(t)
 	o := bookingOptions("")
+	var dues sync.Map // that seed 3 reaches
 	o.Invariant = func(rows machine.Rows) error {
-		if machine.ProtocolOf(rows) < protocol.Newest && number(rows, "holds") > 2 {
+		dues.Store(number(rows, "due"), true)
+		return nil
+	}
+	o.Seed, o.Runs = 3, 1
+	sim.CheckWith(t, o)
+	o.Invariant = func(rows machine.Rows) error {
+		if _, known := dues.Load(number(rows, "due")); !known {
 			return fmt.Errorf("due at %d", number(rows, "due"))
 		}
 		return nil
 	}
-	o.Seed = 3 // of the newest protocol
+	o.Runs = 2
 	first := mustName(t, o, "a broken invariant", "set Seed: 4, Runs: 1 ")
 	o.Seed, o.Runs = 4, 1
 	mustName(t, o, "a broken invariant", first)

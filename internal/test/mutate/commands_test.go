@@ -82,7 +82,7 @@ func (m toy) expect(command string, passes bool, patterns ...string) {
 	m.Helper()
 	var out strings.Builder
 	m.out = &out
-	if err := commands[command].run(m.Context(), m.options, replicaSide); passes != (err == nil) {
+	if err := commands[command].run(m.Context(), m.options, scope{"quorum"}); passes != (err == nil) {
 		m.Fatalf("%s: got error %v, want success %t\n%s", command, err, passes, &out)
 	}
 	for _, pattern := range patterns {
@@ -172,7 +172,7 @@ func TestSampleResumes(t *testing.T) {
 	m.out, m.seed = new(strings.Builder), 7
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
-	if err := judgeSample(stopped, m.options, replicaSide); !errors.Is(err, errUnfinished) {
+	if err := judgeSample(stopped, m.options, scope{"quorum"}); !errors.Is(err, errUnfinished) {
 		t.Fatalf("a stopped run returns %v", err)
 	}
 	m.expect("sample", true, "drew 11 covered mutants of 11.* 8 killed .* 3 survived, 0 open",

@@ -55,8 +55,8 @@ var headers = []string{
 	// These frames cross links.
 	"internal/pbft/message uint8(kind)", "internal/cluster/control Kind", "internal/state/subscription Kind",
 	// These are signed statements, which are stored or nested in a message.
-	"auth kindDelegation", "internal/cluster/control kind", "internal/cluster/directory kind", "internal/cluster/files kindRecovery",
-	"internal/cluster/protocol kind", "placement kindChange",
+	"internal/base/auth kindDelegation", "internal/cluster/control kind", "internal/cluster/directory kind", "internal/cluster/files kindRecovery",
+	"internal/cluster/protocol kind", "internal/cluster/placement kindChange",
 }
 
 // A new message in one of the tables needs no change here. A new family of frames does.

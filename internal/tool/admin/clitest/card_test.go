@@ -271,6 +271,7 @@ func (o *cardOperator) changeNodesAndRebuild() {
 
 	o.Stop(kept, 2) // the removed node stops by itself
 	o.asks(decides, 0, "", fmt.Sprintf("recover quorum --from c/node-%d --dir d --operator ash --yes", kept))
+	o.asks(decides, 0, "", fmt.Sprintf("migrate --from c/node-%d --from c/node-2 --dir m --operator ash", kept))
 	o.asks(decides, 0, "", "restore later --dir e --operator ash")
 	o.startSuccessor("e", 2)
 	if out := o.asks(2*connects, 0, "", "node ls"); strings.Contains(out, "no node answers") { // it connects to the old cluster, and follows to the new one
