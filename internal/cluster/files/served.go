@@ -40,7 +40,11 @@ func CheckServed(dir string) error {
 		return nil
 	}
 	known, err := ReadDirectory(dir, g)
-	if err != nil || Served(g, known.Snapshot) || !hasState(dir) || known.Version == 0 && format.Requires.Version >= protocol.OldestServed {
+	if err != nil || Served(g, known.Snapshot) {
+		return nil
+	}
+	lostSavedDirectory := known.Version == 0 && format.Requires.Version >= protocol.OldestServed
+	if !hasState(dir) || lostSavedDirectory {
 		return nil
 	}
 	version := g.Protocol
