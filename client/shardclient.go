@@ -304,7 +304,7 @@ func (w *shardWalk) visit(n *shardNode, turns chan struct{}) []error {
 		}
 	}
 	below := w.each(n.children.Load()[:], turns)
-	if w.pointer == nil {
+	if w.pointer == nil || slices.ContainsFunc(below, isGone) { // then n may be gone too, and the next walk decides
 		return below
 	}
 	return append(below, inTurn(asPointer, func(c *Client) error { return w.pointer(c, below) }))

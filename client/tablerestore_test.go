@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"testing"
 
@@ -65,6 +66,32 @@ func TestFirstCallAfterARestoreCoversTheTableOnce(t *testing.T) {
 		if err := count(table, &found); err != nil || found != keys {
 			t.Errorf("%s finds %d of %d keys: %v", name, found, keys, err)
 		}
+	}
+}
+
+func TestAccessChangeAfterARestoreThatUndidTwoSplits(t *testing.T) {
+	m, o := newModel(t, protocol.Newest), byFirstPart
+	o.RootPassword = "secret"
+	table := m.create(o)
+	backup := m.backup()
+	m.splitAll(2)
+	if shards, err := table.Shards(t.Context()); len(shards) != 8 {
+		t.Fatalf("the shards are %v: %v", shards, err)
+	}
+	m.keyspaces = backup
+	_, err := table.Execute(t.Context(), kv.Access{Do: kv.AccessDisable})
+	m.must(err)
+	_, _, err = m.reopen().Range(t.Context(), kv.Range{Interval: allKeys})
+	m.must(err)
+}
+
+func TestRefusedLookupKeepsTheShardsRefusal(t *testing.T) {
+	refusal := refusedBy(kv.CodeNoShard)
+	if err := unexplained(refusal, refusedBy(kv.CodeDenied)); !errors.Is(err, kv.CodeNoShard) {
+		t.Errorf("after a refused lookup: %v", err)
+	}
+	if err := unexplained(refusal, context.DeadlineExceeded); errors.Is(err, kv.CodeNoShard) {
+		t.Errorf("a timeout is taken for a missing shard: %v", err)
 	}
 }
 
