@@ -58,6 +58,7 @@ func TestForgedReceiptIsInvalid(t *testing.T) {
 		{"exceeds 32 MiB", append(bytes.Repeat([]byte{' '}, MaxReceipt), v.Receipt...)},
 		{"not a receipt in JSON", v.Receipt[1:]},
 		{"its format is", replaced(receiptFormat, "tagma receipt 9")},
+		{"states more than its proof shows", replaced(`"kvs"`, `"kvs": [], "kvs"`)},
 		{`"kvs" differs`, replaced("true value", "fake value")},
 		{"a page that the read does not use", edited(func(e *proof.Receipt) { e.Pages = append(e.Pages, e.Pages[0]) })},
 		{"not a range", edited(func(e *proof.Receipt) { e.Query.Op = kv.Put{Key: []byte("k")}.Encode() })},

@@ -116,4 +116,9 @@ func TestKeyThatAnOperatorReplacesNeitherRotatesNorJoins(t *testing.T) {
 	if err := f.awaitListed(c.ctx, f.Key, o); !errors.Is(err, ErrReplaced) {
 		t.Errorf("a join: %v", err)
 	}
+	ended, cancel := context.WithCancel(c.ctx) // so that the refused request need not time out
+	cancel()
+	if err := f.renew(ended, newKey(t), o, func(*keyRefusal) {}); !errors.Is(err, ErrReplaced) {
+		t.Errorf("a rotation: %v", err)
+	}
 }

@@ -3,6 +3,7 @@ package protocol
 import (
 	"bytes"
 	"crypto/ed25519"
+	"errors"
 	"reflect"
 	"testing"
 
@@ -56,6 +57,15 @@ func TestEnableNeedsAnOperatorAndEveryMember(t *testing.T) {
 	} {
 		if _, ok := group.OpenEnable(op, auth.Ed25519{}); ok {
 			t.Errorf("Enable was accepted with %s", name)
+		}
+	}
+}
+
+func TestOrderOfAnotherSizeIsMalformed(t *testing.T) {
+	order := group.Order(upgrade, operator)
+	for _, other := range [][]byte{nil, order[:len(order)-1], append(bytes.Clone(order), 0)} {
+		if _, err := group.OpenOrder(other, auth.Ed25519{}); !errors.Is(err, wire.ErrMalformed) {
+			t.Errorf("%d bytes: %v", len(other), err)
 		}
 	}
 }
