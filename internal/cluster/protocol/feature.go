@@ -126,6 +126,18 @@ const (
 	Timestamps                                         // keyspaces record the times of their revisions, their splits and their restores, and a compare can ask whether a key is unchanged
 )
 
+// The features of version 9.
+const (
+	OriginVersions  Feature = V9<<versionShift + iota // a new group starts at the version that the directory records for it
+	Grants                                            // a client key has rights for keyspaces and prefixes, among them create and admin
+	TableRights                                       // the keys that define a table need admin, apart from its creation
+	PrivatePolicies                                   // a confined key is sent only the digest of the list of clients
+	BoundLogins                                       // a login works only with its secret
+	Writers                                           // every version records its writer, and a key's history can be proven
+	KeyspaceTimes                                     // all parts of a transaction date their writes with the same time
+	Permanence                                        // a permanent keyspace keeps all its history
+)
+
 // Since returns the first version that has the feature.
 func (f Feature) Since() int { return max(Oldest, int(f>>versionShift)) }
 

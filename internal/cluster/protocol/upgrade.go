@@ -19,7 +19,8 @@ const (
 	V6     = 6
 	V7     = 7
 	V8     = 8
-	Newest = V8
+	V9     = 9
+	Newest = V9
 )
 
 // OldestServed is the oldest version of a cluster that nodes serve. The versions before it are
