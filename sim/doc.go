@@ -10,7 +10,7 @@
 //
 // Call [Run] to simulate the key-value store from a seed, as the
 // command tagma sim does; [Options] restricts the cluster size and the faults.
-// The cluster runs the newest protocol version.
+// The cluster runs the newest protocol version, unless Options.Protocol names the previous one.
 //
 // # Reproducing a failure
 //

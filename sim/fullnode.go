@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/multihost"
@@ -43,7 +42,7 @@ func openFullNode(n *node, rec host.Recovery) (p *fullNode, own [][]byte, err er
 		return nil, nil, err
 	}
 	core, err := multihost.Open(
-		multihost.Options{Driver: driver{n}, Log: n.disk, Signer: signer, Verifier: w.verifier, Protocol: protocol.Newest,
+		multihost.Options{Driver: driver{n}, Log: n.disk, Signer: signer, Verifier: w.verifier, Protocol: w.result.Protocol,
 			Founding: w.governance.founding, Directory: dir, Plan: w.governance.plan,
 			Corrections: n.corrections, SaveCorrections: n.correctionSaver()},
 		multihost.Recovery{Recovery: rec, Member: slices.Contains(w.cfg.Members, signer.Public()), Stored: []uint64{0}})

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // governance is the genesis of a run, and every change to its
@@ -28,7 +27,7 @@ type governance struct {
 // newGovernance founds a cluster of one group with w's members and clients.
 func newGovernance(w *World) *governance {
 	f := &directory.Founding{Operators: []directory.Operator{{Key: w.operator.Public()}}, Threshold: 1, Renewal: true,
-		Policy: directory.FirstPolicy(protocol.Newest),
+		Policy: directory.FirstPolicy(w.result.Protocol),
 		Groups: []directory.FoundingGroup{{Ranges: directory.Ranges{{Hi: directory.Space}}}}}
 	f.Policy.Settings.ViewTimeout = int64(w.plan.params.ViewTimeout) * tick / millisecond
 	for id, key := range w.cfg.Members {

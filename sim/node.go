@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -416,7 +415,7 @@ func (n *node) Execute(rows machine.Rows, call machine.Call) []byte {
 	n.nth++
 	switch {
 	case !n.correct():
-	case n.w.hostile != nil && call.Protocol != protocol.Newest:
+	case n.w.hostile != nil && call.Protocol != n.w.result.Protocol:
 		n.w.violate(n, "access", "the group runs a protocol version that the operator did not enable")
 	case n.w.hostile.owns(call):
 		n.w.hostile.checkExecution(n, call, n.nth, result)

@@ -9,6 +9,9 @@ import (
 
 // Options narrow what a run draws; the zero value leaves everything to the seed.
 type Options struct {
+	// Protocol is the version with which the cluster is founded, and must be one that nodes serve. 0 means the newest.
+	// Under another version the same choices make another run.
+	Protocol int `json:"protocol,omitempty"`
 	// Hostile adds a hostile client. Three in four runs have one anyway,
 	// unless Calm, Crash or Faults restrict them.
 	Hostile bool `json:"hostile,omitempty"`

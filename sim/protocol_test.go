@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
@@ -21,7 +22,7 @@ func TestRunsAreThoseOfTheRelease(t *testing.T) {
 		{1, "", "6b0e80295c9abea2"}, {2, "", "e4306d16683fc960"}, {3, "", "45326867714b6b52"}, {4, "", "3fffab2d660a102e"},
 		{5, "", "ef9b1550a6a1f97d"}, {6, "", "6cb3590e783ccf70"}, {7, "equivocate", "6dd485c10f5fa95e"}, {7, "twins", "7a37aaecaa179542"},
 	} {
-		r := Run(c.seed, Options{Messages: 2000, Byzantine: c.byzantine})
+		r := Run(c.seed, Options{Protocol: protocol.V8, Messages: 2000, Byzantine: c.byzantine})
 		if got := fmt.Sprintf("%.8x", sha256.Sum256(r.Trace[:])); got != c.trace {
 			t.Errorf("seed %d %s: trace %s, want %s", c.seed, c.byzantine, got, c.trace)
 		}

@@ -14,9 +14,6 @@ type Script struct {
 	Format int    `json:"format"`
 	Seed   uint64 `json:"seed"`
 	Shows  string `json:"shows"` // the violation, or what else it is kept for
-	// Protocol is the version under which the run was recorded, or 0 if the file does not say.
-	// Under another version the same choices make another run.
-	Protocol int `json:"protocol,omitempty"`
 	Options
 }
 

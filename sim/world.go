@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -142,7 +143,7 @@ func newWorld(seed uint64, o Options) *World {
 	w.pace = w.source.of("pace")
 	w.plan = draw(w.source, o)
 	p := &w.plan
-	w.result.Seed, w.result.Protocol = seed, protocol.Newest
+	w.result.Seed, w.result.Protocol = seed, cmp.Or(o.Protocol, protocol.Newest)
 	w.verifier = verifierOf(p.real)
 	w.cfg = &message.Config{Cluster: wire.Digest(sha256.Sum256([]byte("sim"))), Params: p.params}
 	for id := range p.n {

@@ -99,7 +99,7 @@ func TestGenesisNotCanonical(t *testing.T) {
 // damages maps an expected error text to an edit that makes a genesis invalid.
 var damages = map[string]func(*Genesis){
 	"genesis format 2 is unknown":            func(g *Genesis) { g.Format = 2 },
-	"protocol version 9 is unknown":          func(g *Genesis) { g.Protocol = 9 },
+	"protocol version 99 is unknown":         func(g *Genesis) { g.Protocol = 99 },
 	"name has 0 characters":                  func(g *Genesis) { g.Name = "" },
 	"non-printable character":                func(g *Genesis) { g.Name = "a\nb" },
 	"created":                                func(g *Genesis) { g.Created = "yesterday" },

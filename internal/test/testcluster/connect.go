@@ -9,6 +9,8 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/server/fingerprint"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -62,4 +64,27 @@ func (c *Cluster) Submit(conn *admin.Conn, command directory.Command) {
 	p, err := conn.Approve(s, command, files.PrivateKey(c.Key("operator")))
 	check(c.t, err)
 	check(c.t, conn.Submit(context.Background(), p))
+}
+
+// Upgrade enables the newest protocol version, and waits until every replica runs it. All nodes must be running.
+func (c *Cluster) Upgrade() {
+	c.t.Helper()
+	o := c.Options
+	o.Key = c.Key("operator")
+	conn := Admin(c.t, o)
+	c.Submit(conn, &directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.Newest, Fingerprint: fingerprint.Of(protocol.Newest)}})
+	Await(c.t, func() error {
+		s, err := conn.Directory(context.Background())
+		if err != nil {
+			return err
+		}
+		for _, g := range s.LiveGroups() {
+			for seat, m := range conn.Group(g.ID).ControlPlane().Versions(context.Background()) {
+				if m.Active != protocol.Newest {
+					return fmt.Errorf("seat %d of group %d runs protocol version %d", seat, g.ID, m.Active)
+				}
+			}
+		}
+		return nil
+	})
 }

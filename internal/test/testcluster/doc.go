@@ -9,7 +9,7 @@
 //   - [CLI] runs commands. [Tagma] builds the binary once, for a package whose TestMain calls [Main].
 //   - [Await] and [Until] wait for a condition.
 //
-// New clusters have the newest protocol version.
+// New clusters have the newest protocol version, unless they start from [PreviousGenesis].
 //
 // scripts/golden.sh compiles all files but inprocess.go and connect.go with the source of the
 // releases, so those files may use only what the first release exports.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/machine"
@@ -27,6 +28,13 @@ func Genesis(nodes int) *client.Genesis {
 	for id := range nodes {
 		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id})
 	}
+	return g
+}
+
+// PreviousGenesis is Genesis at the previous protocol version, which a cluster runs until [Cluster.Upgrade].
+func PreviousGenesis(nodes int) *client.Genesis {
+	g := Genesis(nodes)
+	g.Protocol = protocol.OldestServed
 	return g
 }
 

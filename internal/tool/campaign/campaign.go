@@ -17,12 +17,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/load"
 	"github.com/tagma-db/tagma/sim"
 )
@@ -125,9 +125,9 @@ func (c *Campaign) readReplay() error {
 	if err != nil {
 		return advice.Refuse("use a file that `tagma sim` wrote", "%s is not a valid replay file: %.300s", c.Replay, err)
 	}
-	if script.Protocol != 0 && script.Protocol != client.NewestProtocol() {
+	if served := protocol.OldestServed <= script.Protocol && script.Protocol <= protocol.Newest; script.Protocol != 0 && !served {
 		return advice.Refuse("replay it with the release that wrote it",
-			"%s is a run under protocol %d, and this build simulates only protocol %d", c.Replay, script.Protocol, client.NewestProtocol())
+			"%s is a run under protocol %d, and this build simulates only protocols %d to %d", c.Replay, script.Protocol, protocol.OldestServed, protocol.Newest)
 	}
 	c.Runs, c.Seed, c.Options = 1, script.Seed, script.Options
 	return nil
@@ -293,7 +293,8 @@ const maxShrink = 3000
 // keep makes a failed run again to have its choices, and writes them.
 func (c *Campaign) keep(ctx context.Context, x *sim.Result) (*Failure, error) {
 	name := c.Replay
-	script := sim.Script{Format: sim.ScriptFormat, Protocol: client.NewestProtocol(), Seed: x.Seed, Shows: x.Violation, Options: c.Options}
+	script := sim.Script{Format: sim.ScriptFormat, Seed: x.Seed, Shows: x.Violation, Options: c.Options}
+	script.Protocol = x.Protocol
 	if name == "" || c.Shrink {
 		script.Log = nil
 		if name = fmt.Sprintf("tagma-sim-%d.json", x.Seed); c.Shrink {

@@ -177,7 +177,7 @@ func (o *cardOperator) governAndRecover() {
 	}
 	o.expect(0, "", "backup old --dir archiver")
 	o.changes("config set view-timeout 2s")
-	o.asks(connects, 0, "protocol version 8 is in force", "upgrade")
+	o.asks(connects, 0, "protocol version 9 is in force", "upgrade")
 
 	o.asks(connects, 0, "", "backup saved")
 	o.asks(connects+decides, 0, "restored table", "restore old --table big --as copy --dir app --operator ash")

@@ -28,7 +28,7 @@ func TestOneForwardedPortServesEveryCommand(t *testing.T) {
 	c.eventually(0, "", "status")
 	for _, step := range [][2]string{
 		{"put key value", "OK"},
-		{"upgrade", "version 8"},
+		{"upgrade", "version 9"},
 		{"client add --out archiver --rights backup", "archiver"},
 		{"backup series --incremental --dir archiver", "series"},
 		{"backup full", "full"},
