@@ -241,6 +241,10 @@ func readsHistory(op kv.Op) bool {
 // changes reads one page, which may include the events of other keys.
 func (p *pager) changes(ctx context.Context, op kv.Changes, keys kv.Interval) (kv.ChangesReply, error) {
 	reply, _, err := replyOf[kv.ChangesReply](p.read(ctx, changesOp(op, keys), op.From.Sub > 0))
+	if op.Writers && errors.Is(err, kv.CodeMalformed) { // the group is not upgraded yet, so no change up to op.To has a writer
+		op.Writers = false
+		return p.changes(ctx, op, keys)
+	}
 	if op.PrevKV && len(reply.Events) == 1 {
 		err = p.c.completePrev(ctx, &reply.Events[0])
 	}

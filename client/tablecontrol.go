@@ -49,6 +49,7 @@ func (x TableControl) PlaceOf(keys kv.Interval) *shard.Place {
 
 // ChangePages yields the changes of some keys in a keyspace or one shard, in order, up to op.To.
 // Unlike Client.RevisionsOf, it holds only one page at a time, however large a revision is.
+// With op.Writers, the events have their writers, at any protocol version. For a table, call it in [TableControl.Leaves].
 func (p ControlPlane) ChangePages(ctx context.Context, op kv.Changes, keys kv.Interval, yield func([]kv.Event) error) error {
 	c := p.Client
 	for op.From.Revision <= op.To {

@@ -120,6 +120,7 @@ func (s *store) judge(op Op) (Op, Code) {
 		return op, CodeNoUser
 	}
 	s.userName = name
+	s.author.User, s.author.Delegated = name, delegated
 	u, ok := readUser(s.rows, name)
 	switch {
 	case delegated && !ok && !open:

@@ -21,6 +21,8 @@ type Changes struct {
 	From   Position // the first change wanted; its revision is the compacted one or later
 	To     int64
 	PrevKV bool // with each key's pair as it was before, if that can still be read
+	// Writers asks for each event's Writer. It needs protocol version 9.
+	Writers bool
 }
 
 // Event is one change.
@@ -28,6 +30,8 @@ type Event struct {
 	Deleted bool
 	KV      KV  // as it was put; of one that was deleted Key and Mod alone
 	Prev    *KV // as of the revision before; nil if the key is new, or it was not asked for
+	// Writer is nil unless it was asked for, and for a change from before protocol version 9. Watches never have it.
+	Writer *Writer
 }
 
 // ChangesReply answers Changes. It was cut if Next is not after To. Next is From while the
@@ -88,7 +92,7 @@ func (s *store) changesUpTo(op Changes, keys Interval, most int, taken func(Posi
 			s.room -= 64 + len(value)
 			return true
 		}
-		e := s.event(at, value, op.PrevKV)
+		e := s.event(at, value, op)
 		s.room -= e.size()
 		if s.room < 0 && len(reply.Events) > 0 || len(reply.Events) == most {
 			reply.Next = at
@@ -107,15 +111,22 @@ func (s *store) changesUpTo(op Changes, keys Interval, most int, taken func(Posi
 	return reply, CodeOK
 }
 
-// event is what one change row tells.
-func (s *store) event(at Position, value []byte, prev bool) Event {
+// event is what one change row tells, with the additions that op asks for.
+func (s *store) event(at Position, value []byte, op Changes) Event {
 	kind, _, key, far := splitChange(value)
 	e := Event{Deleted: kind == kindTombstone, KV: KV{Key: bytes.Clone(key), Mod: at.Revision}}
-	if !e.Deleted {
-		stored, ok := s.borrow(versionKey(stem(key), at.Revision, at.Sub, kind))
+	var stored []byte
+	if !e.Deleted || op.Writers {
+		var ok bool
+		stored, ok = s.borrow(versionKey(stem(key), at.Revision, at.Sub, kind))
 		if !ok {
 			panic("kv: a version row is missing")
 		}
+	}
+	if op.Writers {
+		e.Writer = writerOf(stored).orNil()
+	}
+	if !e.Deleted {
 		var near []byte
 		e.KV.Create, e.KV.Version, e.KV.Lease, near = meta(kind, stored)
 		if !isFar(kind) {
@@ -123,7 +134,7 @@ func (s *store) event(at Position, value []byte, prev bool) Event {
 		}
 		e.KV.Value = bytes.Clone(far)
 	}
-	if prev && s.mayHavePrevious(&e) {
+	if op.PrevKV && s.mayHavePrevious(&e) {
 		e.Prev = s.pairAt(e.KV.Key, at.Revision-1)
 	}
 	return e
@@ -150,6 +161,7 @@ func (s *store) pairAt(key []byte, revision int64) (pair *KV) {
 const (
 	eventDeleted = 1 << iota
 	eventPrev
+	eventWriter
 	eventsEnd
 )
 
@@ -159,6 +171,9 @@ func (e *Event) size() int {
 	if e.Prev != nil {
 		n += e.Prev.size()
 	}
+	if e.Writer != nil {
+		n += e.Writer.size()
+	}
 	return n
 }
 
@@ -166,7 +181,13 @@ func (op Changes) encode(w *wire.Writer) {
 	w.U8(opChanges)
 	op.From.encode(w)
 	w.I64(op.To)
-	w.Bool(op.PrevKV)
+	encodePrevAnd(w, op.PrevKV, op.Writers)
+}
+
+func (d *decoder) changes() Changes {
+	op := Changes{From: d.position(), To: d.I64()}
+	op.PrevKV, op.Writers = d.prevAnd(protocol.Writers)
+	return op
 }
 
 func (p Position) encode(w *wire.Writer) {
@@ -198,28 +219,38 @@ func encodeEvents(w *wire.Writer, events []Event) {
 		if e.Prev != nil {
 			flags |= eventPrev
 		}
+		if e.Writer != nil {
+			flags |= eventWriter
+		}
 		w.U8(flags)
 		e.KV.encode(w)
 		if e.Prev != nil {
 			e.Prev.encode(w)
 		}
+		if e.Writer != nil {
+			w.B = e.Writer.appendTo(w.B)
+		}
 	}
 }
 
 func (d *decoder) changesReply() Reply {
-	return ChangesReply{Events: d.events(), Next: d.position()}
+	return ChangesReply{Events: d.events(eventsEnd - 1), Next: d.position()}
 }
 
-func (d *decoder) events() (events []Event) {
+// events reads events whose flags are at most maxFlags.
+func (d *decoder) events(maxFlags uint8) (events []Event) {
 	if n := d.Count(maxCount, 1+minKV+1); n > 0 {
 		events = make([]Event, n)
 	}
 	for i := range events {
-		flags := d.enum(eventsEnd - 1)
+		flags := d.enum(maxFlags)
 		events[i] = Event{Deleted: flags&eventDeleted != 0, KV: d.kv()}
 		if flags&eventPrev != 0 {
 			kv := d.kv()
 			events[i].Prev = &kv
+		}
+		if flags&eventWriter != 0 {
+			events[i].Writer = new(readWriter(&d.Reader))
 		}
 	}
 	return events

@@ -2,7 +2,10 @@ package kv
 
 import "github.com/tagma-db/tagma/internal/base/wire"
 
-const opChangeLog = 38
+const (
+	opChangeLog  = 38
+	opWritersLog = 39 // a ChangeLog with Writers
+)
 
 // ChangeLog is KeyChanges for a reader that resumes within a revision, such as a DynamoDB stream. Each change comes with
 // its position, which a split preserves, its time and the previous pair. It needs protocol version 8.
@@ -13,6 +16,8 @@ type ChangeLog struct {
 	// Count and Bytes lower the bounds of the answer. Its first change may exceed Bytes.
 	Count uint16
 	Bytes uint32
+	// Writers asks for each change's Writer. It needs protocol version 9.
+	Writers bool
 }
 
 // LoggedChange is the change at the position KV.Mod and Sub.
@@ -34,7 +39,8 @@ func (s *store) changeLog(op ChangeLog) (Reply, Code) {
 	}
 	s.room = int(min(op.Bytes, MaxPayload))
 	var subs []uint32
-	found, code := s.changesUpTo(Changes{From: op.From, To: op.To, PrevKV: true}, op.Keys, int(op.Count), func(at Position) { subs = append(subs, at.Sub) })
+	read := Changes{From: op.From, To: op.To, PrevKV: true, Writers: op.Writers}
+	found, code := s.changesUpTo(read, op.Keys, int(op.Count), func(at Position) { subs = append(subs, at.Sub) })
 	if code != CodeOK {
 		return nil, code
 	}
@@ -54,7 +60,11 @@ func (s *store) changeLog(op ChangeLog) (Reply, Code) {
 func (op ChangeLog) Encode() []byte { return encoded(op) }
 
 func (op ChangeLog) encode(w *wire.Writer) {
-	w.U8(opChangeLog)
+	if op.Writers {
+		w.U8(opWritersLog)
+	} else {
+		w.U8(opChangeLog)
+	}
 	op.Keys.encode(w)
 	op.From.encode(w)
 	w.I64(op.To)
@@ -62,8 +72,8 @@ func (op ChangeLog) encode(w *wire.Writer) {
 	w.U32(op.Bytes)
 }
 
-func (d *decoder) changeLog() Op {
-	return ChangeLog{Keys: d.interval(), From: d.position(), To: d.I64(), Count: d.U16(), Bytes: d.U32()}
+func (d *decoder) changeLog(code uint8) Op {
+	return ChangeLog{Keys: d.interval(), From: d.position(), To: d.I64(), Count: d.U16(), Bytes: d.U32(), Writers: code == opWritersLog}
 }
 
 func (r ChangeLogReply) encode(w *wire.Writer) {
@@ -82,7 +92,7 @@ func (r ChangeLogReply) encode(w *wire.Writer) {
 
 func (d *decoder) changeLogReply() Reply {
 	var reply ChangeLogReply
-	for _, e := range d.events() {
+	for _, e := range d.events(eventsEnd - 1) {
 		reply.Changes = append(reply.Changes, LoggedChange{Event: e, Sub: d.U32(), Second: d.I64()})
 	}
 	reply.Next = d.position()

@@ -27,6 +27,8 @@ var opFeatures = [256]protocol.Feature{
 	opGetHistory:      protocol.Timestamps,
 	opInTurn:          protocol.ExclusiveTurns,
 
+	opWritersLog: protocol.Writers,
+
 	opSetRetention: protocol.TableHistories,
 	opGetRetention: protocol.TableHistories,
 

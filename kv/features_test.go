@@ -22,6 +22,7 @@ func TestOperationsAreMalformedBeforeTheirVersion(t *testing.T) {
 		added[protocol.Oldest] = append(added[protocol.Oldest], named.op)
 	}
 	added[protocol.V4] = append(added[protocol.V4], kv.Range{Interval: key, NoCount: true}, kv.Txn{Else: []kv.Op{kv.Range{Interval: key, NoCount: true}}})
+	added[protocol.V9] = append(added[protocol.V9], writerOps()...)
 	var m kv.Machine
 	var listed [256]bool
 	for since, ops := range added {

@@ -21,7 +21,7 @@ func (op KeyChanges) encode(w *wire.Writer) {
 	w.U8(opKeyChanges)
 	op.From.encode(w)
 	w.I64(op.To)
-	w.Bool(op.PrevKV)
+	encodePrevAnd(w, op.PrevKV, op.Writers)
 	op.Keys.encode(w)
 }
 

@@ -190,7 +190,7 @@ func (s *store) revoke(op Revoke) (Reply, Code) {
 		return nil, CodeLeaseNotFound
 	}
 	s.checkLeases()
-	s.end(l)
+	s.end(l, CauseLeaseRevoked)
 	return LeaseReply{TTL: l.ttl}, CodeOK
 }
 
@@ -280,14 +280,15 @@ func (s *store) leases(op Leases) (Reply, Code) {
 }
 
 // end removes a lease with its keys.
-func (s *store) end(l lease) {
+func (s *store) end(l lease, why Cause) {
+	defer s.causing(why)()
 	s.deleteLeased(l).remove(s.rows)
 	s.reaches().remove(l.id)
 }
 
 // expire is end for a lease whose time has passed. No operation shows that, so it tells the audit log.
 func (s *store) expire(l lease) {
-	s.end(l)
+	s.end(l, CauseLeaseExpired)
 	if rows, ok := s.rows.(interface{ LeaseExpired(id int64) }); ok {
 		rows.LeaseExpired(l.id)
 	}

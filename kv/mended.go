@@ -118,9 +118,10 @@ func (m *mended) caused(code Code) bool {
 	return false
 }
 
+// decodeBare also reads the writes of a prepared part.
 func decodeBare(b []byte) Op {
 	d := lenientDecoder()
-	op, _ := d.decode(b) // a malformed one has changed nothing, and matches no case
+	op, _ := d.decode(afterWriter(b)) // a malformed one has changed nothing, and matches no case
 	return bare(op)
 }
 

@@ -56,4 +56,7 @@ func (m *mended) BeforeExpire(rows machine.Rows, time int64) {
 }
 
 // detach takes a key from its lease.
-func (s *store) detach(key []byte) { s.put(Put{Key: key, IgnoreValue: true}) }
+func (s *store) detach(key []byte) {
+	defer s.causing(CauseRecovery)()
+	s.put(Put{Key: key, IgnoreValue: true})
+}

@@ -16,7 +16,7 @@ const (
 	maxBound   = MaxKey + 1 // bytes of an interval's end: the successor of a key
 )
 
-// Codes of operations: the first byte of their encoding.
+// Codes of operations: the first byte of their encoding. All are below writerMark.
 const (
 	opPut         = 1
 	opRange       = 2
@@ -113,6 +113,9 @@ type Put struct {
 type DeleteRange struct {
 	Interval
 	PrevKV bool // answer with the pairs as they were before
+	// Expired claims that the keys' TTL has passed, which their tombstones record as CauseTTL. The
+	// replicas cannot check that. It needs protocol version 9.
+	Expired bool
 }
 
 // Target is what a Compare or a sort looks at.

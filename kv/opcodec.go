@@ -104,7 +104,34 @@ func (d *decoder) put() Put {
 func (op DeleteRange) encode(w *wire.Writer) {
 	w.U8(opDeleteRange)
 	op.Interval.encode(w)
-	w.Bool(op.PrevKV)
+	encodePrevAnd(w, op.PrevKV, op.Expired)
+}
+
+func (d *decoder) deleteRange() DeleteRange {
+	op := DeleteRange{Interval: d.interval()}
+	op.PrevKV, op.Expired = d.prevAnd(protocol.Writers)
+	return op
+}
+
+// encodePrevAnd writes PrevKV and a later option in the byte that had only the first.
+func encodePrevAnd(w *wire.Writer, prev, option bool) {
+	var flags uint8
+	if prev {
+		flags |= 1
+	}
+	if option {
+		flags |= 2
+	}
+	w.U8(flags)
+}
+
+// prevAnd is the inverse of encodePrevAnd, for an option that needs a feature.
+func (d *decoder) prevAnd(f protocol.Feature) (prev, option bool) {
+	flags := d.enum(3)
+	if flags&2 != 0 {
+		d.require(f)
+	}
+	return flags&1 != 0, flags&2 != 0
 }
 
 func (op Range) encode(w *wire.Writer) {
@@ -295,11 +322,11 @@ func (d *decoder) opOf(code uint8) Op {
 	case opLeases:
 		return Leases{After: d.I64()}
 	case opChanges:
-		return Changes{From: d.position(), To: d.I64(), PrevKV: d.Bool()}
+		return d.changes()
 	case opKeyChanges:
-		return KeyChanges{Changes{From: d.position(), To: d.I64(), PrevKV: d.Bool()}, d.interval()}
-	case opChangeLog:
-		return d.changeLog()
+		return KeyChanges{d.changes(), d.interval()}
+	case opChangeLog, opWritersLog:
+		return d.changeLog(code)
 	case opLeaseKeys:
 		return LeaseKeys{ID: d.I64(), From: d.Bytes(MaxKey)}
 	case opGetHistory:
@@ -331,7 +358,7 @@ func (d *decoder) simple(code uint8) Op {
 	case opPut:
 		return d.put()
 	case opDeleteRange:
-		return DeleteRange{Interval: d.interval(), PrevKV: d.Bool()}
+		return d.deleteRange()
 	case opRange:
 		return d.rangeOp()
 	}

@@ -14,7 +14,7 @@ import (
 // instead of their tombstones. Reads treat the keys as deleted at once, and Expire writes the
 // tombstones in later slots, under the operation's revision (docs/adr/0015-large-operations.md).
 //
-//	pending  12 revision 8 serial 8 → sub 4, lease 8, key 4+n, end 4+n
+//	pending  12 revision 8 serial 8 → sub 4, lease 8, key 4+n, end 4+n, writer
 //
 // A version that a pending delete covers is always the newest stored one of its key, because
 // a write to such a key stores the tombstone first.
@@ -35,6 +35,7 @@ type pendingDelete struct {
 	lease  int64    // if not 0, only versions with this lease
 	keys   Interval // that remain; never a single key
 	lo, hi []byte   // keys.bounds()
+	by     Writer   // of its tombstones; zero if it is from before protocol version 9
 }
 
 func (p *pendingDelete) rowKey() []byte {
@@ -46,13 +47,16 @@ func (p *pendingDelete) write(rows machine.Rows) {
 	w.U32(p.next.sub)
 	w.I64(p.lease)
 	p.keys.encode(&w)
-	rows.Set(p.rowKey(), w.B)
+	rows.Set(p.rowKey(), p.by.appendTo(w.B))
 }
 
 func decodePending(key, value []byte) *pendingDelete {
 	r := wire.NewReader(slices.Concat(key[1:], value))
 	revision := r.I64()
 	p := &pendingDelete{serial: r.U64(), next: position{revision, r.U32()}, lease: r.I64(), keys: Interval{r.Bytes(maxBound), r.Bytes(maxBound)}}
+	if r.Left() > 0 {
+		p.by = readWriter(&r)
+	}
 	if r.Done() != nil {
 		panic("kv: the row of a pending delete is damaged")
 	}
@@ -113,7 +117,7 @@ func (s *store) pending() pendingDeletes {
 
 // addPending records a delete of at most count keys as the next changes of the operation.
 func (s *store) addPending(keys Interval, lease int64, count uint32) {
-	p := &pendingDelete{next: position{s.revision + 1, s.changes}, lease: lease, keys: keys}
+	p := &pendingDelete{next: position{s.revision + 1, s.changes}, lease: lease, keys: keys, by: s.writer()}
 	if list := s.pending(); len(list) > 0 {
 		p.serial = list[len(list)-1].serial + 1
 	}
@@ -196,7 +200,7 @@ func (s *store) finishDelete(key []byte) bool {
 
 // writeTombstone makes the next change of a pending delete. The caller stores p.
 func (s *store) writeTombstone(p *pendingDelete, key []byte, was before) {
-	s.writeChange(p.next, &KV{Key: key}, kindTombstone, was.version)
+	s.writeChange(p.next, &KV{Key: key}, kindTombstone, was.version, p.by)
 	p.next.sub++
 	if p.lease != 0 {
 		s.counts().add(key, -1)

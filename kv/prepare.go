@@ -2,9 +2,11 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
@@ -35,7 +37,7 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 	if !ok || ledger == nil {
 		return nil, CodeMalformed
 	}
-	part := twophase.Part{Keys: s.wantedKeys(op.Part), Else: encodeWrites(op.Part.Else), Caller: twophase.Caller{Owner: s.owner(), Ticket: op.Ticket}}
+	part := twophase.Part{Keys: s.wantedKeys(op.Part), Else: encodeWrites(op.Part.Else, s.writer()), Caller: twophase.Caller{Owner: s.owner(), Ticket: op.Ticket}}
 	switch refusal := ledger.Refuses(m, s.client, sha256.Sum256(op.Part.Encode()), part.Keys); {
 	case op.Ticket != 0 && (refusal == twophase.Late || refusal == twophase.Unanswered):
 		return RefusalReply{Late: refusal == twophase.Late, Silent: ledger.SilentIn(m)}, CodeOK
@@ -57,7 +59,7 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 		return nil, code
 	}
 	if reply.Holds {
-		part.Then = encodeWrites(op.Part.Then)
+		part.Then = encodeWrites(op.Part.Then, s.writer())
 	} else if op.MustHold {
 		return RefusalReply{Stale: true}, CodeOK
 	}
@@ -111,8 +113,8 @@ func locksMuch(op Txn) bool {
 	return size > smallPartBytes
 }
 
-// encodeWrites returns the puts and deletes of a branch for CommitPart, or nil if it has none.
-func encodeWrites(branch []Op) []byte {
+// encodeWrites returns the writer, the puts and the deletes of a branch for CommitPart, or nil if it has no writes.
+func encodeWrites(branch []Op, by Writer) []byte {
 	var writes Txn
 	for _, op := range branch {
 		switch op := op.(type) {
@@ -120,13 +122,17 @@ func encodeWrites(branch []Op) []byte {
 			op.PrevKV = false
 			writes.Then = append(writes.Then, op)
 		case DeleteRange:
-			writes.Then = append(writes.Then, DeleteRange{Interval: op.Interval})
+			op.PrevKV = false
+			writes.Then = append(writes.Then, op)
 		}
 	}
 	if writes.Then == nil {
 		return nil
 	}
-	return writes.Encode()
+	by.Second = 0 // the commit dates them
+	w := wire.Writer{B: by.appendTo(nil)}
+	writes.encode(&w)
+	return w.B
 }
 
 // preview returns the replies that a flat branch would give, and writes nothing.
@@ -213,8 +219,9 @@ var _ twophase.Machine = Machine{}
 func (Machine) CommitPart(rows machine.Rows, call machine.Call) {
 	before := readHead(rows)
 	s := newStore(rows, before, call)
+	s.author = cmp.Or(writerOf(call.Op), Writer{Cause: CauseClient}) // a part from before protocol version 9 names nobody
 	d := lenientDecoder()
-	op, _ := d.decode(call.Op)
+	op, _ := d.decode(afterWriter(call.Op))
 	if expired, ok := op.(Revoke); ok {
 		s.resumeExpiry(expired.ID)
 		return

@@ -6,9 +6,10 @@ import (
 )
 
 // Replay writes changes as they were made elsewhere, with their revisions, so that a
-// keyspace of another cluster or of an etcd goes on here. Watchers see them like others.
+// keyspace of another cluster or of an etcd goes on here. Watchers see them like others,
+// and their writer is the client that sends the Replay.
 type Replay struct {
-	Events   []Event // all of later revisions than the present one, ascending; Prev is nil
+	Events   []Event // all of later revisions than the present one, ascending; Prev and Writer are nil
 	Revision int64   // that the keyspace has afterwards, not below the last event's
 }
 
@@ -72,7 +73,7 @@ func (op Replay) encode(w *wire.Writer) {
 }
 
 func (d *decoder) replay() Op {
-	op := Replay{Events: d.events(), Revision: d.I64()}
+	op := Replay{Events: d.events(eventDeleted | eventPrev), Revision: d.I64()}
 	for i := range op.Events {
 		if op.Events[i].Prev != nil {
 			d.Fail()

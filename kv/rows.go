@@ -14,8 +14,10 @@ import (
 // big-endian; ^ is the complement, which makes newer sort first; esc is below.
 //
 //	head     1                                        → revision 8, compacted 8, swept 8+4, then rules 8, enabled 1 if there are rules
-//	version  2 esc(key) 0 1 ^revision 8 ^sub 4 kind 1 → create 8, version 8, lease 8 if leased, value if near; nothing for a tombstone
+//	version  2 esc(key) 0 1 ^revision 8 ^sub 4 kind 1 → writer, create 8, version 8, lease 8 if leased, value if near
 //	change   3 revision 8 sub 4                       → kind 1, replaced 13, key 4+n, value if far
+//
+// A tombstone has only the writer (writer.go), and a version from before protocol version 9 has none.
 //
 // A value stands in one of the two rows of its change: a small one near the
 // key, where one seek finds it; one above nearMax in the change row, so that
@@ -190,7 +192,7 @@ func isLeased(kind byte) bool { return kind == kindNearLeased || kind == kindFar
 
 // meta takes apart what a version row holds; the value is there if it is near.
 func meta(kind byte, stored []byte) (create, version, lease int64, value []byte) {
-	r := wire.NewReader(stored)
+	r := wire.NewReader(afterWriter(stored))
 	create, version = r.I64(), r.I64()
 	if isLeased(kind) {
 		lease = r.I64()

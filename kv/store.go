@@ -65,6 +65,7 @@ type store struct {
 	keyspace []byte
 	client   auth.PublicKey // who asks
 	userName string         // for whom, while the rules are in force
+	author   Writer         // of its versions, without their time; see writer
 	rights   *rights        // of the user for whom it asks; nil: all
 
 	loginPolicy machine.LoginPolicy
@@ -274,7 +275,7 @@ func (s *store) before(key []byte) (b before) {
 // change writes the two rows of one change. Of a tombstone, only the key counts.
 func (s *store) change(kv *KV, kind byte, replaced suffix) {
 	observed := s.observeChange(kv, kind == kindTombstone)
-	s.writeChange(position{s.revision + 1, s.changes}, kv, kind, replaced)
+	s.writeChange(position{s.revision + 1, s.changes}, kv, kind, replaced, s.writer())
 	if observed != nil {
 		s.reportChange(observed, kind, replaced)
 	}
@@ -287,16 +288,22 @@ func (s *store) change(kv *KV, kind byte, replaced suffix) {
 	s.changes++
 }
 
-// changeRoom is enough for the key and value of either row of a change.
-func changeRoom(key, value []byte) int { return stemRoom(key) + 3*8 + len(value) }
+// changeRoom is enough for the key and value of either row of a change by the operation's user.
+func (s *store) changeRoom(key, value []byte) int {
+	return stemRoom(key) + s.author.size() + 3*8 + len(value)
+}
 
-func (s *store) writeChange(at position, kv *KV, kind byte, replaced suffix) {
+func (s *store) writeChange(at position, kv *KV, kind byte, replaced suffix, by Writer) {
+	if by.Cause.inherits() {
+		by = s.inheritWriter(by, kv.Key, replaced)
+	}
 	near, far := kv.Value, []byte(nil)
 	if isFar(kind) {
 		near, far = nil, kv.Value
 	}
-	b := versionKey(appendStem(s.scratch(changeRoom(kv.Key, kv.Value)), kv.Key), at.revision, at.sub, kind)
+	b := versionKey(appendStem(s.scratch(s.changeRoom(kv.Key, kv.Value)), kv.Key), at.revision, at.sub, kind)
 	n := len(b)
+	b = by.appendTo(b)
 	if kind != kindTombstone {
 		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(kv.Create)), uint64(kv.Version))
 		if isLeased(kind) {
@@ -319,7 +326,7 @@ func (s *store) writeChange(at position, kv *KV, kind byte, replaced suffix) {
 
 func (s *store) put(op Put) PutReply {
 	var reply PutReply
-	s.scratch(changeRoom(op.Key, op.Value)) // so that one buffer serves the whole put
+	s.scratch(s.changeRoom(op.Key, op.Value)) // so that one buffer serves the whole put
 	s.finishDelete(op.Key)
 	create, version, was := s.revision+1, int64(1), before{}
 	if r, ok := s.newest(op.Key); ok {
@@ -357,6 +364,9 @@ func (s *store) write(kv *KV, was before) {
 }
 
 func (s *store) deleteRange(op DeleteRange) DeleteReply {
+	if op.Expired {
+		defer s.causing(CauseTTL)()
+	}
 	if c := s.counted.of(op.Interval); c != nil {
 		return s.deleteCounted(op, c)
 	}

@@ -64,6 +64,9 @@ func (s *store) judgeSubscription(call machine.Call) (KeyChanges, Code) {
 	default:
 		return read, CodeMalformed
 	}
+	if read.Writers { // pushed events have none
+		return read, CodeMalformed
+	}
 	op, code := s.enterShard(op)
 	if code == CodeOK {
 		_, code = s.judge(op)
@@ -143,7 +146,7 @@ func (s *store) pastChange(at Position, value []byte, previous bool) *observedCh
 	if kind, replaced, _, _ := splitChange(value); isFar(kind) {
 		x.row, x.Row = changeKey(at.Revision, at.Sub), &rowdigest.Row{Head: changeHead(kind, replaced)}
 	}
-	e := s.event(at, value, false)
+	e := s.event(at, value, Changes{})
 	if x.Deleted, x.Pair = e.Deleted, changes.Pair(e.KV); previous && s.mayHavePrevious(&e) {
 		s.visit(Interval{Key: e.KV.Key}, at.Revision-1, func(r row) bool {
 			x.setPrevious(r)
