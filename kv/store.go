@@ -64,6 +64,7 @@ type store struct {
 
 	keyspace []byte
 	client   auth.PublicKey // who asks
+	grants   machine.Grants // of that client key
 	userName string         // for whom, while the rules are in force
 	author   Writer         // of its versions, without their time; see writer
 	rights   *rights        // of the user for whom it asks; nil: all

@@ -17,6 +17,9 @@ type Call struct {
 	Limits Limits
 	// Delegate says that the operators trust Principal to name the user for whom it acts.
 	Delegate bool
+	// Grants are the rights that the operators have given Principal in Keyspace; see GrantEnforcer. Read may depend on
+	// them too. A verified read sees the zero value, because only a key that may read everything gets proofs.
+	Grants Grants
 	// LeaseLag is how many milliseconds the lease clock of a Leased machine is behind Time.
 	// It is negative if that clock has run on while Time stood still, after clocks were set back.
 	LeaseLag int64

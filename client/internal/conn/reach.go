@@ -76,7 +76,7 @@ func (s *Keyspace) MayRefuseWrites() bool {
 	policy := s.Router.policy.Load()
 	if policy == nil {
 		return false
-	} else if x := policy.Client(s.Router.Signer.Public()); x == nil || !x.May(s.Name, directory.Write) {
+	} else if x := policy.Client(s.Router.Signer.Public()); x == nil || !x.May(s.Name, directory.Create) {
 		return true
 	}
 	m, down := s.Members(), 0

@@ -26,7 +26,7 @@ func (l *loop) forbidden(k *Call) *Error {
 		return Denied("key %.16s is not a client key of this cluster: it was revoked or never added", key)
 	case !x.May(l.s.Name, 0):
 		return Denied("client %q may not use keyspace %q, only %q", x.Name, l.s.Name, strings.Join(x.Keyspaces, ", "))
-	case !k.Read && k.watch == nil && !x.Has(directory.Write) && !(kv.Machine{}).IsLogin(k.Op):
+	case !k.Read && k.watch == nil && !x.May(l.s.Name, directory.Create) && !(kv.Machine{}).IsLogin(k.Op):
 		return Denied("client %q is read-only", x.Name)
 	}
 	return nil

@@ -26,6 +26,7 @@ type PutClients struct {
 	Keys      []NamedKey // 1 to MaxClients, in the order in which signers read them
 	Rights    Rights
 	Keyspaces []string // as in Client
+	Grants    []Grant  // as in Client
 }
 
 // Tag implements Command.
@@ -35,12 +36,17 @@ func (*PutClients) Tag() uint8 { return 11 }
 func (x *PutClients) Code(c *codec.Coder) {
 	codec.List(c, &x.Keys, MaxClients, (*NamedKey).Code)
 	c.Require(len(x.Keys) > 0)
-	codeRights(c, &x.Rights, &x.Keyspaces)
+	codeRights(c, &x.Rights, &x.Keyspaces, &x.Grants)
+}
+
+// Client returns the identity that the command gives to one key.
+func (x *PutClients) Client(k NamedKey) *Client {
+	return &Client{Key: k.Key, Name: k.Name, Rights: x.Rights, Keyspaces: x.Keyspaces, Grants: x.Grants}
 }
 
 func (x *PutClients) String() string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "Give %d clients these rights in %s: %s.", len(x.Keys), describeKeyspaces(x.Keyspaces), strings.Join(x.Rights.Names(), ", "))
+	fmt.Fprintf(&text, "Give %d clients %s.", len(x.Keys), x.Client(NamedKey{}).describeRights())
 	for _, k := range x.Keys {
 		fmt.Fprintf(&text, "\nClient %q has the key %s.", k.Name, k.Key)
 	}
@@ -48,7 +54,7 @@ func (x *PutClients) String() string {
 }
 
 func (x *PutClients) run(d *Directory) error {
-	if len(x.Keys)*len(codec.Encode(&Client{Keyspaces: x.Keyspaces})) > maxPolicyBytes { // before each key gets its copy of the patterns
+	if len(x.Keys)*len(codec.Encode(x.Client(NamedKey{}))) > maxPolicyBytes { // before each key gets its copy of the patterns
 		return errPolicyFull
 	}
 	return d.editPolicy(func(p *Policy) error {
@@ -57,7 +63,7 @@ func (x *PutClients) run(d *Directory) error {
 			if given[k.Key] {
 				return fmt.Errorf("key %.16s is given twice; give each public part once", k.Key)
 			}
-			clients[i], given[k.Key] = Client{k.Key, k.Name, x.Rights, x.Keyspaces}, true
+			clients[i], given[k.Key] = *x.Client(k), true
 			if p.Client(k.Key) != nil {
 				continue
 			}

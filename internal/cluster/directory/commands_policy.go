@@ -16,7 +16,7 @@ type PutClient struct{ Client }
 func (*PutClient) Tag() uint8 { return 7 }
 
 func (x *PutClient) String() string {
-	return fmt.Sprintf("Give client %q, with key %s, these rights in %s: %s.", x.Name, x.Key, describeKeyspaces(x.Keyspaces), strings.Join(x.Rights.Names(), ", "))
+	return fmt.Sprintf("Give client %q, with key %s, %s.", x.Name, x.Key, x.describeRights())
 }
 
 func describeKeyspaces(patterns []string) string {

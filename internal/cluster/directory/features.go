@@ -10,7 +10,6 @@ func (*SetNodeState) Feature() protocol.Feature     { return protocol.Directory 
 func (*Resize) Feature() protocol.Feature           { return protocol.Directory }
 func (*MoveKeyspace) Feature() protocol.Feature     { return protocol.Directory }
 func (*RunTask) Feature() protocol.Feature          { return protocol.Directory }
-func (*PutClient) Feature() protocol.Feature        { return protocol.Directory }
 func (*RevokeClient) Feature() protocol.Feature     { return protocol.Directory }
 func (*ChangeOperators) Feature() protocol.Feature  { return protocol.Directory }
 func (*Configure) Feature() protocol.Feature        { return protocol.Directory }
@@ -24,13 +23,24 @@ func (*RestoreKeyspaces) Feature() protocol.Feature { return protocol.Restores }
 func (*StageRestore) Feature() protocol.Feature     { return protocol.StagedRestores }
 func (*Upgrade) Feature() protocol.Feature          { return protocol.ProposedUpgrades }
 func (*MachineUpgrade) Feature() protocol.Feature   { return protocol.MachineVersions }
-func (*PutClients) Feature() protocol.Feature       { return protocol.ManyClients }
 func (*Pardon) Feature() protocol.Feature           { return protocol.Convictions }
 
 // Feature implements Command. Earlier builds cannot decode a longer list of clients.
 func (x *Rebuild) Feature() protocol.Feature {
+	feature := protocol.Directory
 	if len(x.Clients) > MaxPrincipals {
-		return protocol.ManyClients
+		feature = protocol.ManyClients
 	}
-	return protocol.Directory
+	for i := range x.Clients {
+		feature = protocol.Later(feature, x.Clients[i].Feature())
+	}
+	return feature
+}
+
+// Feature implements Command. Earlier builds cannot decode the newer rights.
+func (x *PutClient) Feature() protocol.Feature { return x.Client.Feature() }
+
+// Feature implements Command, like that of PutClient.
+func (x *PutClients) Feature() protocol.Feature {
+	return protocol.Later(protocol.ManyClients, x.Client(NamedKey{}).Feature())
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/machine"
 )
 
 // Bounds of a Policy. Its encoding must fit in one operation.
@@ -28,70 +29,127 @@ const (
 // Rights say what a client may do besides reading.
 type Rights uint8
 
-// Rights.
+// Rights. Admin includes Write, which includes Create. Before protocol.Grants, Write also includes Admin.
 const (
 	Write    Rights = 1 << iota
 	Proofs          // verified reads, which reveal neighbouring keys
 	Backup          // fetch the whole state of any group
 	Delegate        // name the user for whom it acts
+	Create          // see machine.RightCreate; it needs protocol.Grants
+	Admin           // see machine.RightAdmin; it needs protocol.Grants
+
+	grantsFollow // exists only in the encoding
 	rightsEnd
 
-	// FounderRights are those of a client in a genesis that says nothing else.
+	// FounderRights are those of a client in a genesis that says nothing else. See FounderRightsAt.
 	FounderRights = Write | Proofs
+
+	// Levels are the rights that a client has in its Keyspaces, and that Grants replace.
+	Levels = Create | Write | Admin
 )
 
-var rightNames = []string{"write", "proofs", "backup", "delegate"}
+// FounderRightsAt returns the rights of a client in a genesis of some protocol version that says nothing else.
+func FounderRightsAt(version int) Rights {
+	if protocol.Has(version, protocol.Grants) {
+		return FounderRights | Admin
+	}
+	return FounderRights
+}
+
+type namedRight struct {
+	name  string
+	right Rights
+}
+
+var rightNames = []namedRight{
+	{"create", Create}, {"write", Write}, {"admin", Admin}, {"proofs", Proofs}, {"backup", Backup}, {"delegate", Delegate},
+}
 
 // Names lists the rights, starting with "read".
 func (r Rights) Names() []string {
 	names := []string{"read"}
-	for i, name := range rightNames {
-		if r&(1<<i) != 0 {
-			names = append(names, name)
+	for _, x := range rightNames {
+		if r&x.right != 0 {
+			names = append(names, x.name)
 		}
 	}
 	return names
 }
 
-// ParseRights is the inverse of Names.
+// ParseRights is the inverse of Names. It adds write to admin, and leaves out create beside write.
 func ParseRights(names []string) (r Rights, err error) {
 	for _, name := range names {
-		if i := slices.Index(rightNames, name); i >= 0 {
-			r |= 1 << i
+		if i := slices.IndexFunc(rightNames, func(x namedRight) bool { return x.name == name }); i >= 0 {
+			r |= rightNames[i].right
 		} else if name != "read" {
-			return 0, fmt.Errorf("unknown right %q; the rights are read, %s", name, strings.Join(rightNames, ", "))
+			return 0, fmt.Errorf("unknown right %q; the rights are %s", name, strings.Join((grantsFollow-1).Names(), ", "))
 		}
 	}
-	return r, nil
+	return r&^Levels | RightsOf(r.Level()), nil
 }
 
-// Client is one client identity.
+// Level returns the highest of read, create, write and admin that the rights include.
+func (r Rights) Level() machine.Right {
+	switch {
+	case r&Admin != 0:
+		return machine.RightAdmin
+	case r&Write != 0:
+		return machine.RightWrite
+	case r&Create != 0:
+		return machine.RightCreate
+	}
+	return machine.RightRead
+}
+
+// RightsOf is the inverse of Level.
+func RightsOf(level machine.Right) Rights {
+	return [...]Rights{machine.RightCreate: Create, machine.RightWrite: Write, machine.RightAdmin: Write | Admin}[level]
+}
+
+// Client is one client identity. Either Rights and Keyspaces, or Grants, say what it may do with keys.
 type Client struct {
 	Key    auth.PublicKey
 	Name   string
 	Rights Rights
 	// Keyspaces confines the client; empty means all. A pattern that ends in "*" is a prefix.
 	Keyspaces []string
+	// Grants has at most MaxGrants, and needs protocol.Grants. With any, Keyspaces is empty and Rights has none of Levels.
+	Grants []Grant
 }
 
 // Code implements codec.Value.
 func (x *Client) Code(c *codec.Coder) {
 	codec.Hash(&x.Key, c)
 	c.Text(&x.Name)
-	codeRights(c, &x.Rights, &x.Keyspaces)
+	codeRights(c, &x.Rights, &x.Keyspaces, &x.Grants)
 }
 
-func codeRights(c *codec.Coder, rights *Rights, keyspaces *[]string) {
-	codec.Enum(c, rights, rightsEnd)
+func codeRights(c *codec.Coder, rights *Rights, keyspaces *[]string, grants *[]Grant) {
+	bits := *rights
+	if len(*grants) > 0 {
+		bits |= grantsFollow
+	}
+	codec.Enum(c, &bits, rightsEnd)
+	if c.Reading() {
+		*rights = bits &^ grantsFollow
+	}
 	codec.List(c, keyspaces, MaxPatterns, func(s *string, c *codec.Coder) { c.String(s, message.MaxKeyspace) })
+	if bits&grantsFollow != 0 {
+		codec.List(c, grants, MaxGrants, (*Grant).Code)
+		c.Require(len(*grants) > 0)
+	}
 }
 
-// Has reports whether the client, which may be nil, has all of rights.
-func (x *Client) Has(rights Rights) bool { return x != nil && x.Rights&rights == rights }
+// Has reports whether the client, which may be nil, has all of rights. One of Levels counts if it has that anywhere.
+func (x *Client) Has(rights Rights) bool {
+	others := rights &^ Levels
+	return x != nil && x.Rights&others == others && x.Level() >= rights.Level()
+}
 
-// May reports whether the client, which may be nil, may read a keyspace and has rights.
+// May reports whether the client, which may be nil, may read some key of a keyspace and has rights.
+// One of Levels counts if it has that for some key of the keyspace.
 func (x *Client) May(keyspace []byte, rights Rights) bool {
-	return x.Has(rights) && (len(x.Keyspaces) == 0 || slices.ContainsFunc(x.Keyspaces, func(pattern string) bool { return matches(pattern, keyspace) }))
+	return x.Has(rights&^Levels) && x.GrantsIn(keyspace).Highest() >= rights.Level()
 }
 
 func matches(pattern string, keyspace []byte) bool {
@@ -101,8 +159,19 @@ func matches(pattern string, keyspace []byte) bool {
 
 // check refuses rights that would reach past the client's keyspaces.
 func (x *Client) check() error {
-	if len(x.Keyspaces) > 0 && x.Rights&(Proofs|Backup) != 0 {
+	revealing, mixed := x.Rights&(Proofs|Backup) != 0, len(x.Keyspaces) > 0 || x.Rights&Levels != 0
+	switch {
+	case len(x.Keyspaces) > 0 && revealing:
 		return errors.New("a client that is confined to keyspaces cannot have the proofs or backup right, which reveal other keyspaces")
+	case x.Confined() && revealing:
+		return errors.New("the proofs and backup rights reveal all keys of all keyspaces; leave them out, or add the grant *=read")
+	case len(x.Grants) > 0 && mixed:
+		return errors.New("a client with grants cannot also have a list of keyspaces, or create, write or admin outside them; turn those into grants")
+	}
+	for _, g := range x.Grants {
+		if err := g.check(); err != nil {
+			return err
+		}
 	}
 	return nil
 }

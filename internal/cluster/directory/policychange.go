@@ -32,7 +32,7 @@ func (p *Policy) ChangeTo(next *Policy) *PolicyChange {
 	}
 	x.Next.Clients = slices.DeleteFunc(slices.Clone(next.Clients), func(c Client) bool {
 		old := p.Client(c.Key)
-		return old != nil && old.Name == c.Name && old.Rights == c.Rights && slices.Equal(old.Keyspaces, c.Keyspaces)
+		return old != nil && old.Name == c.Name && old.SameRights(&c)
 	})
 	for _, c := range p.Clients {
 		if next.Client(c.Key) == nil {

@@ -138,6 +138,11 @@ func (d *Directory) Activate() { d.activate(d.Upgrade().Upgrade) }
 
 func (d *Directory) activate(u protocol.Upgrade) {
 	p := d.Policy()
+	if !protocol.Has(p.Protocol, protocol.Grants) && protocol.Has(u.Version, protocol.Grants) {
+		for i, x := range p.Clients {
+			p.Clients[i] = x.WithImpliedAdmin()
+		}
+	}
 	p.Number, p.Protocol = p.Number+1, u.Version
 	p.RaiseMachineVersion(u.Machine)
 	p.Confirm = p.Number

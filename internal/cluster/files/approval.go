@@ -152,8 +152,10 @@ func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator
 		}
 	}
 	for i, x := range clients {
-		if g.Clients = append(g.Clients, x.Key.String()); x.Name != numbered("client", i) || x.Rights != directory.FounderRights || len(x.Keyspaces) > 0 {
-			g.Identities[x.Key.String()] = GenesisIdentity{Name: x.Name, Rights: x.Rights.Names(), Keyspaces: textPatterns(x.Keyspaces)}
+		g.Clients = append(g.Clients, x.Key.String())
+		if x.Name != numbered("client", i) || !x.SameRights(&directory.Client{Rights: directory.FounderRightsAt(g.Protocol)}) {
+			g.Identities[x.Key.String()] = GenesisIdentity{Name: x.Name, Rights: x.Rights.Names(), Keyspaces: textPatterns(x.Keyspaces),
+				Grants: directory.GrantTexts(x.Grants)}
 		}
 	}
 	g.keepUnnamed()

@@ -26,8 +26,9 @@ type GenesisGroup struct {
 // GenesisIdentity names a client or an operator, and gives a client its rights.
 type GenesisIdentity struct {
 	Name      string   `json:"name,omitempty"`
-	Rights    []string `json:"rights,omitempty"`    // empty: read, write and proofs
+	Rights    []string `json:"rights,omitempty"`    // empty: read, write, admin and proofs, or none beside Grants
 	Keyspaces []string `json:"keyspaces,omitempty"` // empty: all
+	Grants    []string `json:"grants,omitempty"`    // each KEYSPACE[:PREFIX]=RIGHT
 	Unnamed   bool     `json:"unnamed,omitempty"`   // a client that gets no default name
 }
 
@@ -106,15 +107,7 @@ func (g *Genesis) policy() (directory.Policy, error) {
 	}
 	clients := make([]directory.Client, 0, len(g.Clients))
 	for i, text := range g.Clients {
-		given := g.Identities[text]
-		x := directory.Client{Name: cmp.Or(given.Name, numbered("client", i)), Rights: directory.FounderRights, Keyspaces: given.Keyspaces}
-		if given.Unnamed {
-			x.Name = ""
-		}
-		var err error
-		if x.Key, err = ParseKey(text); err == nil && len(given.Rights) > 0 {
-			x.Rights, err = directory.ParseRights(given.Rights)
-		}
+		x, err := g.client(i, text)
 		if err != nil {
 			return p, fmt.Errorf("client %d: %w", i, err)
 		}
@@ -122,6 +115,30 @@ func (g *Genesis) policy() (directory.Policy, error) {
 	}
 	p.PutAll(clients)
 	return p, nil
+}
+
+// client returns the identity of the client at some index.
+func (g *Genesis) client(i int, key string) (x directory.Client, err error) {
+	given := g.Identities[key]
+	x = directory.Client{Name: cmp.Or(given.Name, numbered("client", i)), Rights: directory.FounderRightsAt(g.Protocol), Keyspaces: given.Keyspaces}
+	if given.Unnamed {
+		x.Name = ""
+	}
+	if x.Key, err = ParseKey(key); err != nil {
+		return x, err
+	}
+	if len(given.Rights)+len(given.Grants) > 0 {
+		if x.Rights, err = directory.ParseRights(given.Rights); err != nil {
+			return x, err
+		}
+	}
+	if x.Grants, err = directory.ParseGrants(given.Grants); err != nil {
+		return x, err
+	}
+	if x.Feature() == protocol.Grants && !protocol.Has(g.Protocol, protocol.Grants) {
+		return x, fmt.Errorf("grants, create and admin need protocol version %d", protocol.Grants.Since())
+	}
+	return x, nil
 }
 
 // numbered returns name, name-1, name-2 and so on, as `tagma init` names directories.

@@ -17,7 +17,7 @@ func (s *State) ListEvents(e *Env, principal auth.PublicKey, raw []byte) []byte 
 		return nil
 	}
 	page := directory.EventPage{Denied: true}
-	if client := s.Policy.Client(principal); client == nil || len(client.Keyspaces) == 0 {
+	if client := s.Policy.Client(principal); client == nil || !client.Confined() {
 		page = directory.ReadEvents(e.Control, q.EventQuery)
 	}
 	return codec.Encode(&page)

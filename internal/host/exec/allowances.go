@@ -70,7 +70,7 @@ func (s *slotClients) save() {
 
 // MayWrite implements twophase.Clients.
 func (s *slotClients) MayWrite(client [32]byte, keyspace string) bool {
-	return s.c.state.Policy.Client(client).May([]byte(keyspace), directory.Write)
+	return s.c.state.Policy.Client(client).May([]byte(keyspace), directory.Create)
 }
 
 // Bill implements twophase.Clients.

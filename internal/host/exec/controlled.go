@@ -80,6 +80,9 @@ func (c *controlled) newCall(keyspace []byte, client auth.PublicKey, version int
 		call.Floor = s.Floor()
 		call.Logins = s.Policy.Logins
 	}
+	if protocol.Has(c.state.Policy.Protocol, protocol.Grants) { // a policy binds at once, and its version only from the next slot
+		call.Grants = c.grants(client, keyspace)
+	}
 	if protocol.Has(version, protocol.SingleUseLogins) {
 		call.Cluster = c.x.epoch.Config.Cluster
 	}

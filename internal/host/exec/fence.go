@@ -22,7 +22,7 @@ func (c *controlled) fenceRead(client auth.PublicKey, keyspace []byte) control.R
 		if !s.Admits(c.x.Env(), client) {
 			return control.Denied
 		}
-	case !s.Policy.Client(client).May(keyspace, 0):
+	case c.grants(client, keyspace).Highest() == machine.NoRight:
 		return control.Denied
 	default:
 		if _, served := s.Serves(keyspace); !served || !c.x.hasMachine() {
@@ -37,14 +37,28 @@ func (c *controlled) fence(q *message.Request) control.Reason {
 		if !c.x.Owns(q) {
 			return control.NotServed
 		}
-	} else if c.readOnlyClient(q.Client) && c.x.hasMachine() && !onlyReads(c.x.Machine, c.newCall(q.Keyspace, q.Client, c.x.Protocol()), q) {
+	} else if c.readOnlyClient(q.Client, q.Keyspace) && c.x.hasMachine() && !onlyReads(c.x.Machine, c.newCall(q.Keyspace, q.Client, c.x.Protocol()), q) {
 		return control.Denied
 	}
 	return c.fenceRead(q.Client, q.Keyspace)
 }
 
-func (c *controlled) readOnlyClient(key auth.PublicKey) bool {
-	return !c.state.Policy.Client(key).Has(directory.Write)
+// grants returns a client's rights in a keyspace. If the machine cannot enforce a
+// prefix or create, as after a restore with another program, the client lacks them.
+func (c *controlled) grants(key auth.PublicKey, keyspace []byte) machine.Grants {
+	g := c.state.Policy.Client(key).GrantsIn(keyspace)
+	if _, enforces := c.x.Machine.(machine.GrantEnforcer); !enforces {
+		g.Prefixes = nil
+		if g.All == machine.RightCreate {
+			g.All = machine.RightRead
+		}
+	}
+	return g
+}
+
+// readOnlyClient reports whether a client may change nothing at all, or may only read in a keyspace.
+func (c *controlled) readOnlyClient(key auth.PublicKey, keyspace []byte) bool {
+	return !c.state.Policy.Client(key).Has(directory.Create) || c.grants(key, keyspace).Highest() == machine.RightRead
 }
 
 // seesAllData is false for a mere client of all keyspaces, which may be unable to read anything without a login.
@@ -63,7 +77,7 @@ func (c *controlled) pays(q *message.Request) (grows bool) {
 	if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
 		return false
 	}
-	grows = c.x.Has(protocol.PacedMoves) && c.readOnlyClient(q.Client)
+	grows = c.x.Has(protocol.PacedMoves) && c.readOnlyClient(q.Client, q.Keyspace)
 	m, ok := c.x.Machine.(machine.Saver)
 	q.Each(func(op []byte) { grows = grows || !ok || m.Grows(op) && known(m, c.x.Protocol(), op) })
 	return grows

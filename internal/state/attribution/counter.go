@@ -118,7 +118,7 @@ func sees(client *directory.Client, s control.Source) bool {
 	case control.SourceGroup:
 		return true
 	case control.SourceClient:
-		return s.Client == client.Key || len(client.Keyspaces) == 0
+		return s.Client == client.Key || !client.Confined()
 	default:
 		return client.May([]byte(s.Keyspace), 0)
 	}

@@ -18,7 +18,7 @@ import (
 // PutClients returns the command that gives the keys of some parts the rights and keyspaces of x.
 // With an empty name, a known client keeps its own. One key needs no new protocol version.
 func (c *Change) PutClients(parts []*files.Part, name string, x directory.Client) directory.Command {
-	many := &directory.PutClients{Rights: x.Rights, Keyspaces: x.Keyspaces}
+	many := &directory.PutClients{Rights: x.Rights, Keyspaces: x.Keyspaces, Grants: x.Grants}
 	for _, part := range parts {
 		if known := c.Before.Policy.Client(part.Key); known != nil {
 			part.Name = known.Name

@@ -77,7 +77,7 @@ func (s firstState) laterRights() map[auth.PublicKey]directory.Client {
 
 // sameClient ignores the keys.
 func sameClient(a, b directory.Client) bool {
-	return a.Name == b.Name && a.Rights == b.Rights && slices.Equal(a.Keyspaces, b.Keyspaces)
+	return a.Name == b.Name && a.SameRights(&b)
 }
 
 // distinctClients returns the clients that get a new directory, from a list that is sorted by

@@ -1,0 +1,8 @@
+package kv
+
+import "github.com/tagma-db/tagma/machine"
+
+var _ machine.GrantEnforcer = Machine{}
+
+// EnforcesGrants implements machine.GrantEnforcer.
+func (Machine) EnforcesGrants() {}
