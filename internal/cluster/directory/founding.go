@@ -110,7 +110,7 @@ func (d *Directory) Found(f *Founding, current *Epoch, retired []auth.PublicKey)
 		for _, id := range x.Nodes {
 			first.Nodes = append(first.Nodes, f.Nodes[id].Node)
 		}
-		g := &Group{ID: x.ID, Origin: Origin{first, x.Base}, Seats: Seats{first, x.Nodes}, Ranges: x.Ranges}
+		g := &Group{ID: x.ID, Origin: Origin{Members: first, Base: x.Base}, Seats: Seats{first, x.Nodes}, Ranges: x.Ranges}
 		if x.ID == 0 {
 			g.Seats.Members, g.Offset = current.Members, current.Config.Offset
 		}

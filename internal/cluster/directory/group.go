@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
@@ -63,13 +64,35 @@ func (g *Group) Involved() []int {
 type Origin struct {
 	Members *placement.Configuration
 	Base    message.Checkpoint // zero unless it started from a recovered state
+	// Protocol is the version of its first slot, which was in force when the group was created. It is 0 if that
+	// was before protocol.OriginVersions, and in a group of the genesis or with a Base, which name their version.
+	Protocol int
 }
 
-// Code implements codec.Value.
+// Code implements codec.Value. An empty list of members, which older builds refuse, announces a Protocol.
 func (o *Origin) Code(c *codec.Coder) {
-	codeMembers(&o.Members, c)
+	var leading *placement.Configuration
+	if o.Protocol == 0 {
+		leading = o.Members
+	}
+	if codeMembers(&leading, c); leading == nil {
+		codec.Numbers(c, &o.Protocol)
+		c.Require(protocol.Has(o.Protocol, protocol.OriginVersions) && o.Protocol <= protocol.Newest)
+		codeMembers(&o.Members, c)
+	} else if c.Reading() {
+		o.Members = leading
+	}
 	c.Require(o.Members != nil)
 	codeBase(&o.Base, c)
+}
+
+// FirstProtocol returns the version with which a group starts in a cluster whose genesis has another.
+// Any later version reaches it with the policy, before it serves a keyspace.
+func (o Origin) FirstProtocol(genesis int, group uint64) int {
+	if group == 0 {
+		return genesis
+	}
+	return max(o.Protocol, genesis, protocol.Directory.Since())
 }
 
 // Epoch returns the first epoch of a group, given any configuration of the cluster.

@@ -116,6 +116,9 @@ func (a *CreateGroup) apply(d *Directory) error {
 		first.Nodes = append(first.Nodes, d.Node(id).Node)
 	}
 	g.Origin, g.Seats = Origin{Members: first}, Seats{first, a.Nodes}
+	if version := d.Protocol(); protocol.Has(version, protocol.OriginVersions) {
+		g.Origin.Protocol = version
+	}
 	d.editHead(func(h *Head) { h.NextGroup++ })
 	d.putGroup(g)
 	return nil

@@ -198,7 +198,7 @@ func (x *Refound) found(d *Directory, old *Group) error {
 	for _, id := range x.Nodes {
 		first.Nodes = append(first.Nodes, d.Node(id).Node)
 	}
-	g.Origin, g.Seats = Origin{first, x.Base}, Seats{first, x.Nodes}
+	g.Origin, g.Seats = Origin{Members: first, Base: x.Base}, Seats{first, x.Nodes}
 	if x.Lossy {
 		g.LostFrom = old.ID
 	} else if d.sourceAwaitsLoss(old) {

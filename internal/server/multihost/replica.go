@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -102,7 +101,8 @@ func (n *Node) start(r *Replica) (err error) {
 		return err
 	}
 	o := r.resources.Options()
-	o.Config, o.First, o.Founding, o.Protocol = first.Config, first.Members, n.o.Founding, Protocol(n.o.Protocol, r.Group)
+	o.Config, o.First, o.Founding = first.Config, first.Members, n.o.Founding
+	o.Protocol = r.joined.Origin.FirstProtocol(n.o.Protocol, r.Group)
 	o.Signer, o.Verifier, o.Log, o.Outbox = n.o.Signer, n.o.Verifier, groupLog{n.o.Log, r.Group}, &r.front
 	r.time = n.timekeeper.newClock(r.Group)
 	r.found, o.Record = slices.Clone(o.Evidence), n.collectEvidence(r, o.Record)
@@ -158,15 +158,6 @@ func (n *Node) LogComplete() bool {
 // seesLostKeys reports whether a key is an operator's. Even a client of all keyspaces may be
 // unable to read any key without a login, which a damaged replica cannot check.
 func (n *Node) seesLostKeys(key auth.PublicKey) bool { return n.dir.Head.IsOperator(key) }
-
-// Protocol returns the version with which a group starts in a cluster founded with another.
-// An upgrade reaches it with the policy, before it serves any keyspace.
-func Protocol(founded int, group uint64) int {
-	if group == 0 {
-		return founded
-	}
-	return max(founded, protocol.Oldest+1)
-}
 
 // source returns what a key is to the group.
 func (r *groupSeat) source(key auth.PublicKey) host.Source {

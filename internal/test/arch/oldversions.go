@@ -28,7 +28,7 @@ var readsOldVersions = []string{
 }
 
 // ownVersion is the reason for a gate on the version of a group, and not of its cluster.
-const ownVersion = "a new group starts at the version of the genesis, which may be old"
+const ownVersion = "a group that is created under version 8 starts at the version of the genesis, which may be old"
 
 // oldVersionExceptions are the other files that do so, each with its reason. The list may only shrink.
 var oldVersionExceptions = map[string]string{
@@ -37,7 +37,6 @@ var oldVersionExceptions = map[string]string{
 	"internal/host/receive.go":             ownVersion,
 	"internal/host/tentative.go":           ownVersion,
 	"internal/server/multihost/policy.go":  ownVersion,
-	"internal/server/multihost/replica.go": ownVersion,
 	"internal/server/multihost/speaker.go": ownVersion,
 }
 

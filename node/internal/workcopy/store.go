@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/host"
 	"github.com/tagma-db/tagma/internal/pbft/message"
-	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
@@ -110,7 +109,7 @@ func (x *Store) HostOptions() (o host.Options, err error) {
 	}
 	if x.Group != nil {
 		first := x.Group.Origin.Epoch(o.Config, x.Group.ID)
-		o.Config, o.First, o.Protocol = first.Config, first.Members, multihost.Protocol(g.Protocol, x.Group.ID)
+		o.Config, o.First, o.Protocol = first.Config, first.Members, x.Group.Origin.FirstProtocol(g.Protocol, x.Group.ID)
 	}
 	o.Protocol = cmp.Or(x.Founded, o.Protocol)
 	if o.Rules, err = g.Rules(); err != nil {

@@ -78,6 +78,10 @@ func (l *ledger) executed(n *node, seq uint64, record []byte, s *slot) {
 		}
 		w.reach("epoch closed", n, l.id)
 	}
+	if g := w.truth.dir.Group(l.id); g != nil && g.Origin.Protocol != 0 {
+		version := int(r.U16())
+		w.require(version >= g.Origin.Protocol, "upgrade: group %d was created at version %d, and runs %d", l.id, g.Origin.Protocol, version)
+	}
 	for _, x := range s.calls {
 		if !w.tenant.owns(x.space) {
 			w.truth.space(x.space).repeat(l, before, x)

@@ -87,7 +87,8 @@ func (n *node) newRecoverer() *recoverer {
 func (r *recoverer) options(g *directory.Group) host.Options {
 	w := r.n.w
 	first := g.Origin.Epoch(w.first.Config, g.ID)
-	return host.Options{Config: first.Config, First: first.Members, Machine: w.reference(), Sessions: w.sessions, Founding: w.founding, Protocol: w.version, Verifier: idealsig.Verifier{}}
+	return host.Options{Config: first.Config, First: first.Members, Machine: w.reference(), Sessions: w.sessions, Founding: w.founding,
+		Protocol: g.Origin.FirstProtocol(w.version, g.ID), Verifier: idealsig.Verifier{}}
 }
 
 func (r *recoverer) send(to placement.Node, p control.Packet) {

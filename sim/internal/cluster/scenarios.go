@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
@@ -127,7 +128,8 @@ var scenarios = map[string]func(*world){
 	"scarce-moves":  withScarcity(withHostileClient(moves)),
 	"scarce-copies": scarceCopy,
 
-	"old-genesis":       oldGenesis,
+	"old-genesis":       func(w *world) { oldGenesis(w, protocol.Newest) },
+	"old-group":         func(w *world) { oldGenesis(w, previousVersion) },
 	"proposals":         proposals,
 	"stalled-store":     stalledStore,
 	"lost-directory":    lostDirectory,

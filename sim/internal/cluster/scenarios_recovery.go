@@ -255,7 +255,7 @@ func (w *world) refound(g *directory.Group) {
 
 func (w *world) openRemains(o host.Options, origin directory.Origin, id uint64, log multihost.History) *host.Remains {
 	o.Config, o.First = origin.Epoch(w.first.Config, id).Config, origin.Members
-	o.Founding, o.Protocol, o.Verifier = w.founding, w.version, idealsig.Verifier{}
+	o.Founding, o.Protocol, o.Verifier = w.founding, origin.FirstProtocol(w.version, id), idealsig.Verifier{}
 	r, err := host.OpenRemains(o, host.Recovery{Records: log.Replay, Next: 1, Boot: 1})
 	w.check(err)
 	return r

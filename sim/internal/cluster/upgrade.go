@@ -62,7 +62,7 @@ func (b *build) mark(u protocol.Upgrade) {
 }
 
 // upgrades takes several groups to the newest version while keyspaces move, nodes join and some nodes get the
-// new release late. The genesis is of protocol 2, 3 or 4, so new groups start at that version.
+// new release late. The genesis is of protocol 2, 3 or 4, so groups that are created before the upgrade start at that version.
 func upgrades(w *world) {
 	s := setup{nodes: 6 + w.random.IntN(3), groups: [][]int{firstFour}, keyspaces: 2, version: pick(w, protocol.V2, protocol.V2, protocol.V3, protocol.V4), skew: pick[millis](w, 0, 50, 400)}
 	for range 1 + w.random.IntN(2) {
@@ -102,13 +102,14 @@ func upgrades(w *world) {
 	w.settle()
 }
 
-// oldGenesis: in a cluster that was founded at protocol 2, a new group starts at that version. It must reach
-// the cluster's, take a keyspace, replace a member by one that knows only the genesis, and restart.
-func oldGenesis(w *world) {
+// oldGenesis: a cluster was founded at protocol 2, and upgraded. A new group starts at the version in force if that has
+// protocol.OriginVersions, and otherwise at 2. It must reach the cluster's policy, take a keyspace, replace a
+// member by one that knows only the genesis, and restart.
+func oldGenesis(w *world, inForce int) {
 	s := overlapping()
 	s.version = protocol.V2
 	w.found(s)
-	w.upgradeCalmly(protocol.Newest)
+	w.upgradeCalmly(inForce)
 	k := w.truth.spaces[0]
 	c := w.user(k)
 	c.do(increment, longRow, leasing)
@@ -124,7 +125,9 @@ func oldGenesis(w *world) {
 	w.release()
 	w.user(k).do(increment, readAll)
 	version := w.truth.ledger(2).state().Policy.Protocol
-	w.require(k.owner.id == 2 && version == protocol.Newest, "upgrade: the keyspace is in group %d, and the new group at version %d", k.owner.id, version)
+	w.require(k.owner.id == 2 && version == inForce, "upgrade: the keyspace is in group %d, and the new group at version %d", k.owner.id, version)
+	first := w.truth.dir.Group(2).Origin.FirstProtocol(s.version, 2)
+	w.require((first == inForce) == protocol.Has(inForce, protocol.OriginVersions), "upgrade: the new group has started at version %d", first)
 }
 
 // upgradeCalmly gives a cluster that has just been founded the past of one with an old genesis.
