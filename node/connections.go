@@ -46,10 +46,13 @@ const limitQuiet = time.Minute
 type limitWarnings struct {
 	mu                        sync.Mutex
 	full, flooded, overloaded time.Time // when each limit was last met
+	outdated                  time.Time // when a program of an older release was last refused
 }
 
 func (w *limitWarnings) note(log *slog.Logger, e transport.Event, now time.Time) {
 	switch {
+	case e.Kind == transport.BadALPN && e.Key != transport.Key{}: // outdatedLog names each key
+		w.reached(&w.outdated, now)
 	case e.Kind == transport.AtCapacity && w.reached(&w.full, now):
 		log.Warn("connection limit reached; refusing new clients", "key", auth.PublicKey(e.Key).String(), "address", e.Addr, "open_files_limit", fdlimit.Process.Limit(),
 			"next", "raise --memory, or "+fdlimit.Advice)
@@ -84,6 +87,9 @@ func (w *limitWarnings) recent(now time.Time) (names []string) {
 	}
 	if now.Sub(w.overloaded) < recentLimit {
 		names = append(names, control.CPULimit)
+	}
+	if now.Sub(w.outdated) < recentLimit {
+		names = append(names, control.ReleaseLimit)
 	}
 	return names
 }

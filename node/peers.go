@@ -48,6 +48,7 @@ type peers struct {
 
 	traffic  trafficMeter
 	warnings limitWarnings
+	outdated outdatedLog
 	members  atomic.Pointer[map[transport.Key]*peer] // the nodes that share a group with this one; replaced as a whole
 
 	mu       sync.Mutex
@@ -114,7 +115,7 @@ func (p *peers) serve(o Options, f *folder) (err error) {
 
 func (p *peers) serverOptions() transport.ServerOptions {
 	return transport.ServerOptions{Identity: p.identity, Inbox: p.inbox,
-		MayDelegate: p.isOperator, Cluster: p.cluster,
+		MayDelegate: p.isOperator, Cluster: p.cluster, AllowProtocol: p.allowProtocol,
 		Allow: p.allow, Protected: p.protected, Retired: p.retired, Delay: p.delay.current, Tunnel: p.tunnelTarget, MayTunnel: p.mayTunnel,
 		Opened: p.opened, Closed: p.closed, Event: p.serverEvent,
 		Drained: func(l *transport.Link) { p.linkUp(p.current()[l.Key()]) },
@@ -177,7 +178,7 @@ func (p *peers) update(list []*peer, dir *directory.Snapshot) {
 	accepted := slices.Concat(slices.Collect(maps.Values(p.accepted))...)
 	p.mu.Unlock()
 	for _, l := range accepted {
-		if !p.allow(l.Key()) {
+		if !p.serves(l) {
 			go l.Close()
 		}
 	}
@@ -421,7 +422,7 @@ func (p *peers) opened(l *transport.Link) {
 	p.mu.Lock()
 	p.accepted[l.Key()] = append(p.accepted[l.Key()], l)
 	p.mu.Unlock()
-	if !p.allow(l.Key()) { // revoked during the handshake, when update could not see the link
+	if !p.serves(l) { // revoked or outdated during the handshake, when update could not see the link
 		go l.Close()
 	}
 }

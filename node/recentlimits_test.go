@@ -30,5 +30,8 @@ func TestOnlyRecentLimitsAreReported(t *testing.T) {
 	later := time.Now().Add(recentLimit)
 	server.note(log, transport.Event{Kind: transport.AtCapacity}, later)
 	server.note(log, transport.Event{Kind: transport.Overloaded}, later)
+	server.note(log, transport.Event{Kind: transport.BadALPN}, later) // of a stranger
 	expect(later, control.ConnectionLimit, control.CPULimit)
+	server.note(log, transport.Event{Kind: transport.BadALPN, Key: transport.Key{1}}, later)
+	expect(later, control.ConnectionLimit, control.CPULimit, control.ReleaseLimit)
 }

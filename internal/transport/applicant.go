@@ -54,6 +54,7 @@ type applicant struct {
 	decided    chan struct{}               // closed when it stops waiting for its turn
 	overloaded bool                        // it got no turn while the server paused between handshakes
 	tunnel     bool
+	protocol   int // that its hello has stated
 }
 
 // networkOf is what one party can have of addresses: one of IPv4, 2^64 of IPv6.
@@ -96,6 +97,7 @@ func (s *Server) greet(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	}
 	s.mu.Lock()
 	a := s.conns[hello.Conn.(*socket)]
+	a.protocol = statedProtocol(hello.SupportedProtos)
 	queued := s.acceptor.Hello(a.admitted, claimOf(hello), time.Now())
 	waits := !a.isDecided()
 	s.unlock()

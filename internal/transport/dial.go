@@ -78,6 +78,7 @@ func Dial(options DialOptions) *Link {
 // tlsConfig returns the configuration of a dialer's handshakes.
 func (o DialOptions) tlsConfig() *tls.Config {
 	config := o.Identity.clientConfig(o.Want)
+	config.NextProtos = append(config.NextProtos, protocolName(Protocol))
 	if o.AnyKey {
 		config.VerifyConnection = verifyAnyKey
 	} else if !o.Identity.protected { // nodes and operators are few, and their logs should show which key they have met

@@ -11,7 +11,7 @@ const (
 	// RefusedKey: the other end has another key than wanted, one that Allow
 	// refused, or none of type Ed25519.
 	RefusedKey Kind = iota + 1
-	// BadALPN: the other end does not speak this version of the wire.
+	// BadALPN: the other end does not speak this version of the wire, or AllowProtocol has refused it.
 	BadALPN
 	// BadHandshake: what came was no TLS 1.3 handshake, or it broke off.
 	BadHandshake

@@ -16,6 +16,8 @@ type Link struct {
 	key  Key
 	addr string
 
+	protocol int // see Protocol
+
 	moved atomic.Pointer[string] // see Redirect
 
 	conn   atomic.Pointer[conn] // nil while not connected

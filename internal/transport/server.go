@@ -26,6 +26,9 @@ type ServerOptions struct {
 	// key, by many goroutines at once. False closes the connection.
 	Allow func(Key) bool
 
+	// AllowProtocol, if set, is asked in the same way before an allowed key gets a link. See Link.Protocol.
+	AllowProtocol func(key Key, version int) bool
+
 	// Opened is called for every link before its first frame is read, Closed
 	// when it has ended, and Drained when its queue had refused frames and is
 	// empty again.
@@ -241,14 +244,14 @@ func (s *Server) attend(a *applicant) {
 		s.unlock()
 		s.serveTunnel(c, key)
 	case err == nil:
-		s.runLink(c, key)
+		s.runLink(c, key, a.protocol)
 	case !c.feed.hasEnded(): // else we broke the handshake off ourselves
 		s.options.Event(newEvent(kind, key, c.wire.RemoteAddr().String(), err.Error()))
 	}
 }
 
 // runLink makes a link of an authenticated connection, and returns when that has ended.
-func (s *Server) runLink(c *conn, key Key) {
+func (s *Server) runLink(c *conn, key Key, protocol int) {
 	link := &Link{
 		key:     key,
 		addr:    c.wire.RemoteAddr().String(),
@@ -257,6 +260,8 @@ func (s *Server) runLink(c *conn, key Key) {
 		drained: s.options.Drained,
 		event:   s.options.Event,
 		stop:    c.shut,
+
+		protocol: protocol,
 	}
 	if !c.expires.IsZero() {
 		defer time.AfterFunc(time.Until(c.expires), c.shut).Stop()
@@ -294,6 +299,9 @@ func (s *Server) authenticate(a *applicant) (Key, Kind, error) {
 			return key, RefusedKey, errNoTunnel
 		}
 		return key, 0, nil
+	}
+	if allow := s.options.AllowProtocol; allow != nil && !allow(key, a.protocol) {
+		return key, BadALPN, errOutdated
 	}
 	if s.awaitSeat(a, key) && !s.options.Allow(key) { // it may have been revoked meanwhile
 		return key, RefusedKey, errNotAllowed

@@ -16,6 +16,7 @@ const (
 	ConnectionLimit = "connections" // it has refused or closed a connection of an allowed key
 	HandshakeLimit  = "handshakes"  // a connection got no turn for its handshake
 	CPULimit        = "cpu"         // it has turned away a connection to keep CPU time for the others
+	ReleaseLimit    = "release"     // it has refused a program that lacks the protocol version in force
 )
 
 const maxReached = 32

@@ -30,6 +30,8 @@ func (e *examination) clientLimits() map[string]clientLimit {
 		control.HandshakeLimit: {Problem, "have turned away new connections, which arrived faster than they could be authenticated",
 			"journalctl -u 'tagma-node*' --grep 'too many new connections'  # on those hosts, for the address of a flood or of clients that reconnect in a loop"},
 		control.CPULimit: {Problem, "have turned away new connections, to keep CPU time for the clients that they have", busyNodes},
+		control.ReleaseLimit: {Problem, "have refused programs of an older release, which lack the protocol version in force",
+			"journalctl -u 'tagma-node*' --grep 'program of an older release'  # on those hosts, for their keys; rebuild or update those programs"},
 		control.LimitSessions.String(): {Problem, "have made new clients wait, because all sessions of their key are in use",
 			moreKeys + ", and keep clients open between calls"},
 		control.LimitSessionResults.String():  {Note, "have dropped cached results of a key early, so a repeated request may find none", moreKeys},
