@@ -7,17 +7,18 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
-	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"google.golang.org/grpc"
 )
 
 // load keeps writing until stopAndVerify, which requires every write that was acknowledged, and may be repeated.
 type load interface {
 	expectProgress() (await func(t *testing.T))
+	update(tagma string)
 	stopAndVerify(t *testing.T)
 }
 
@@ -35,6 +36,12 @@ func (all loads) awaitProgress(t *testing.T) {
 	}
 }
 
+func (all loads) update(tagma string) {
+	for _, l := range all {
+		l.update(tagma)
+	}
+}
+
 func (all loads) stopAndVerify(t *testing.T) {
 	t.Helper()
 	for _, l := range all {
@@ -45,10 +52,16 @@ func (all loads) stopAndVerify(t *testing.T) {
 // startEtcdLoad creates each key through the gateway of one build, and changes it through that of the other.
 // Both writes compare the key's revision. The builds take turns at being the first.
 func (c *operated) startEtcdLoad(released string) *keyLoad {
-	gateways := c.etcdGateways(released)
-	l := &keyLoad{cli: testcluster.NewCLI(c.t, c.tagma), flags: []string{"--dir", c.Dir, "--keyspace", "etcd"}}
+	l, current := &keyLoad{flags: []string{"--dir", c.Dir, "--keyspace", "etcd"}}, c.etcdGateway(c.tagma, "client", "etcd")
+	l.startWith(c.t, released, 200*time.Millisecond, func(tagma string) putAndGet {
+		return takeTurns([2]*grpc.ClientConn{c.etcdGateway(tagma, "client-1", "etcd"), current})
+	})
+	return l
+}
+
+func takeTurns(gateways [2]*grpc.ClientConn) putAndGet {
 	var turns atomic.Int64
-	l.start(c.t, 200*time.Millisecond, func(key string) (string, error) {
+	return func(key string) (string, error) {
 		first := int(turns.Add(1) % 2)
 		var revision int64
 		for i, value := range []string{"draft", key} {
@@ -66,8 +79,7 @@ func (c *operated) startEtcdLoad(released string) *keyLoad {
 			return "", err
 		}
 		return string(reply.Kvs[0].Value), nil
-	})
-	return l
+	}
 }
 
 // itemLoad writes to a DynamoDB table with two indexes, through the gateways of a release and of this build in turn.
@@ -90,7 +102,13 @@ func (c *operated) startItemLoad(released string) *itemLoad {
 	creator.expect("CreateTable", loadedTable.definition(), "")
 	creator.expect("PutItem", loadedTable.put(sharedItem), "")
 	creator.expect("UpdateTable", loadedTable.addGlobalIndex(), "")
-	l.start(c.t, 300*time.Millisecond, func(key string) (string, error) { return key, l.write(key) })
+	l.startWith(c.t, released, 300*time.Millisecond, func(tagma string) putAndGet {
+		if old := l.gateways[0]; old.tagma != tagma {
+			check(c.t, old.Process.Stop(syscall.SIGTERM))
+			l.gateways[0] = c.dynamoGateway(tagma, "client-1")
+		}
+		return func(key string) (string, error) { return key, l.write(key) }
+	})
 	loadedTable.awaitGlobalIndex(creator)
 	return l
 }

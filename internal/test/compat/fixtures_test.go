@@ -28,6 +28,8 @@ type storedCluster struct {
 	receipt   string // a part of what its receipt.json proves
 
 	cancelsRestore bool // a migration does, and says so
+
+	upgraded bool // a test has enabled the newest protocol, which ends the logins, and gives admin to the keys that may write
 }
 
 var storedClusters = []storedCluster{
@@ -121,6 +123,26 @@ func (s storedCluster) test(t *testing.T, dir string) {
 	s.check(c)
 }
 
+// TestUpgradeOfFixturesOfTheRelease enables the newest protocol in each stored cluster that needs no migration.
+func TestUpgradeOfFixturesOfTheRelease(t *testing.T) {
+	t.Parallel()
+	for _, s := range slices.DeleteFunc(slices.Clone(storedClusters), func(s storedCluster) bool { return s.protocol != NewestRelease.Protocol() }) {
+		t.Run(s.name(), func(t *testing.T) {
+			testenv.FullTier(t)
+			c := startAll(t, attachAtOwnPorts(t, Unpack(t, s.fixture)))
+			if c.await("the end of the unfinished work", noneBusy).Head.Threshold > 1 {
+				c.govern("upgrade")
+			}
+			c.enableNewestProtocol()
+			s.upgraded = true
+			s.requireInventory(c)
+			s.verifyReceipt(t, c.Dir, "client")
+			c.run("put", "upgraded", "yes")
+			c.requireNoEvidence()
+		})
+	}
+}
+
 // verifyReceipt verifies the cluster's receipt, if it has one, with the genesis in one of its directories.
 func (s storedCluster) verifyReceipt(t *testing.T, dir, holder string) {
 	t.Helper()
@@ -145,10 +167,13 @@ func (s storedCluster) requireInventory(c *operated) {
 	c.await("the end of the unfinished work", func(s *directory.Snapshot) bool { return noneBusy(s) && !s.Restore.Running() })
 	r := testcluster.NewCLI(c.t, testcluster.Program(c.t, "internal/test/compat/testdata/inventory")).Run(args...)
 	check(c.t, r.Err())
-	if r.Stderr != "" && !s.loginsEnd {
+	if r.Stderr != "" && !s.loginsEnd && !s.upgraded {
 		c.t.Errorf("the inventory reports: %s", r.Stderr)
 	}
 	want := slices.Collect(strings.Lines(string(recorded)))
+	if s.upgraded {
+		r.Stdout = strings.ReplaceAll(r.Stdout, " admin", "")
+	}
 	got := slices.DeleteFunc(slices.Collect(strings.Lines(r.Stdout)), func(line string) bool {
 		newOperator := s.fixture == NoOperator7 && strings.HasPrefix(line, "operator ")
 		return newOperator || strings.HasPrefix(line, "setting ") && !slices.Contains(want, line)

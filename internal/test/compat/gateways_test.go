@@ -19,7 +19,7 @@ import (
 
 // TestGatewaysOfBothBuilds has the newest release's gateways beside this build's on one cluster. Whatever one build
 // begins through either API, the other continues. The gateways keep running while the node goes from the release to
-// this build and its newest protocol.
+// this build. Then the release's are replaced, and the others keep running while the newest protocol is enabled.
 func TestGatewaysOfBothBuilds(t *testing.T) {
 	t.Parallel()
 	released := NewestRelease.Binary(t)
@@ -37,12 +37,15 @@ func TestGatewaysOfBothBuilds(t *testing.T) {
 	share("released")
 	c.Stop(0)
 	c.Start(0, c.tagma)
+	c.run("status", "--wait")
+	share("replaced")
+	etcd[0], dynamo[0] = c.etcdGateway(c.tagma, "client-1", "etcd"), c.dynamoGateway(c.tagma, "client-1")
 	c.enableNewestProtocol()
 	share("upgraded")
 	c.requireNoEvidence()
 }
 
-// enableNewestProtocol is for a cluster with one operator.
+// enableNewestProtocol is for a cluster with one operator, or whose operators have started the upgrade.
 func (c *operated) enableNewestProtocol() {
 	c.t.Helper()
 	c.run("status", "--wait")

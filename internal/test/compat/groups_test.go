@@ -96,6 +96,15 @@ func sign(t testing.TB, tagma, dir, proposal string) {
 	}
 }
 
+// govern runs an operator command at threshold 2.
+func (c *operated) govern(args ...string) {
+	c.t.Helper()
+	proposal := filepath.Join(c.t.TempDir(), "proposal")
+	c.run(append(args, "--propose", proposal)...)
+	sign(c.t, c.tagma, c.Dir, proposal)
+	c.run("proposal", "submit", proposal)
+}
+
 func noneBusy(s *directory.Snapshot) bool {
 	return !slices.ContainsFunc(s.LiveGroups(), (*directory.Group).Busy)
 }

@@ -13,18 +13,19 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
-// keyLoad writes new keys and reads them back through a released binary. Every call must succeed.
+// keyLoad writes new keys and reads them back through some build. Every call must succeed.
 type keyLoad struct {
 	cli     testcluster.CLI
 	flags   []string     // that name the cluster, and the keyspace or table
 	written atomic.Int64 // keys 1 to written were issued, and are acknowledged once stop returns
 	stop    func()
+	restart func(tagma string) // see startWith
 }
 
 func loadKey(i int64) string { return fmt.Sprintf("k%08d", i) }
 
 // start has two callers write a key each per interval, with the key as its value.
-func (l *keyLoad) start(t *testing.T, interval time.Duration, putAndGet func(key string) (value string, err error)) {
+func (l *keyLoad) start(t *testing.T, interval time.Duration, write putAndGet) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var writers sync.WaitGroup
 	l.stop = func() { cancel(); writers.Wait() }
@@ -33,13 +34,31 @@ func (l *keyLoad) start(t *testing.T, interval time.Duration, putAndGet func(key
 		writers.Go(func() {
 			for limit := time.Tick(interval); ctx.Err() == nil; <-limit {
 				key := loadKey(l.written.Add(1))
-				if value, err := putAndGet(key); err != nil || value != key {
+				if value, err := write(key); err != nil || value != key {
 					t.Errorf("key %s: %v\n%s", key, err, value)
 					return
 				}
 			}
 		})
 	}
+}
+
+// putAndGet writes a key, and reads it back.
+type putAndGet = func(key string) (value string, err error)
+
+// startWith is start for a load whose programs can be replaced. connect starts those of a build, which is then in l.cli.
+func (l *keyLoad) startWith(t *testing.T, tagma string, interval time.Duration, connect func(tagma string) putAndGet) {
+	l.restart = func(tagma string) {
+		l.cli = testcluster.NewCLI(t, tagma)
+		l.start(t, interval, connect(tagma))
+	}
+	l.restart(tagma)
+}
+
+// update goes on with the programs of another build, as an application does before the new protocol is enabled.
+func (l *keyLoad) update(tagma string) {
+	l.stop()
+	l.restart(tagma)
 }
 
 func (l *keyLoad) args(command ...string) []string {
@@ -53,15 +72,17 @@ func (l *keyLoad) run(args ...string) (string, error) {
 
 // startCommands uses the keyspace "load". Each call is a new process, so the rate is low.
 func startCommands(t *testing.T, tagma, dir string) *keyLoad {
-	l := &keyLoad{cli: testcluster.NewCLI(t, tagma), flags: []string{"--dir", dir, "--keyspace", "load"}}
-	l.start(t, 200*time.Millisecond, func(key string) (string, error) {
-		out, err := l.run("put", key, key)
-		if err == nil {
-			out, err = l.run("get", key)
-		}
-		return strings.TrimSuffix(strings.TrimPrefix(out, key+"\n"), "\n"), err
-	})
+	l := &keyLoad{flags: []string{"--dir", dir, "--keyspace", "load"}}
+	l.startWith(t, tagma, 200*time.Millisecond, func(string) putAndGet { return l.putAndGet })
 	return l
+}
+
+func (l *keyLoad) putAndGet(key string) (string, error) {
+	out, err := l.run("put", key, key)
+	if err == nil {
+		out, err = l.run("get", key)
+	}
+	return strings.TrimSuffix(strings.TrimPrefix(out, key+"\n"), "\n"), err
 }
 
 func (l *keyLoad) awaitProgress(t *testing.T) {

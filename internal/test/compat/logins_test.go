@@ -13,7 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
-// checkReleasedLogins requires that a released command and gateway log in to an upgraded cluster,
+// checkReleasedLogins requires that a released command and gateway log in to nodes of this build,
 // also after legacy logins are turned off.
 // That gateway shares its client key and its tokens with one of this build.
 func checkReleasedLogins(t *testing.T, c *operated, released string) {

@@ -24,24 +24,22 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
-// TestRollingUpgradeOfGroups follows docs/operating/upgrade.md on a cluster of the last release
-// with two operators, while that release's clients keep writing, reading and watching.
-// Gateways of both builds also share the keys of etcd's API and the items of DynamoDB's.
-// If this build has no later protocol version, there is nothing to enable, and so nothing to refuse.
-// `make upgrade` runs it.
+// TestRollingUpgradeOfGroups follows docs/operating/upgrade.md on a cluster of the last release with two operators.
+// While the nodes get this build, that release's clients keep writing, reading and watching, and gateways of both
+// builds share the keys of etcd's API and the items of DynamoDB's. Then the programs are updated, and keep
+// running while the newest protocol is enabled. No call may fail. `make upgrade` runs it.
 func TestRollingUpgradeOfGroups(t *testing.T) {
-	binary, version := NewestRelease.Binary(t), NewestRelease.Protocol()
-	enables := version < client.NewestProtocol()
+	binary := NewestRelease.Binary(t)
 	nodes, err := strconv.Atoi(cmp.Or(os.Getenv("UPGRADE_NODES"), "12"))
 	check(t, err)
 	c := foundReleased(t, binary, nodes)
 	released := *c
 	released.tagma = binary
 	released.run("table", "create", "orders", "--shards", strconv.Itoa(nodes))
-	// Only the release touches client-1. The commands share their directory with this build.
-	gateway := startGateway(t, released.tagma, filepath.Join(c.Dir, "client-1"), "orders")
-	all := loads{gateway, startCommands(t, released.tagma, c.Dir), c.startEtcdLoad(released.tagma), c.startItemLoad(released.tagma)}
-	verifyTransactions := startTransactions(t, released.tagma, c.Dir)
+	// Until the update, only the release touches client-1. The commands share their directory with this build.
+	gateway := startGateway(t, binary, filepath.Join(c.Dir, "client-1"), "orders")
+	all := loads{gateway, startCommands(t, binary, c.Dir), c.startEtcdLoad(binary), c.startItemLoad(binary), c.startKubernetesLoad(binary)}
+	transactions := startTransactions(t, binary, c.Dir) // too slow to wait for after each step
 	verifyWatcher, began := gateway.watch(t), time.Now()
 	progress := func(after string) {
 		t.Helper()
@@ -51,53 +49,63 @@ func TestRollingUpgradeOfGroups(t *testing.T) {
 	table, err := connect(t, c.Dir, "default").Table(t.Context(), "orders")
 	check(t, err)
 
-	for id := range nodes {
-		if id == nodes/2 {
-			c.moveAway(table.Keyspaces()[0])
-			progress("moved a shard while both builds run")
-		}
-		if id == nodes-1 && enables {
-			commandFails(t, fmt.Sprintf("node %d supports only protocol version %d", id, version), c.tagma, "upgrade", "--dir", c.Dir, "--propose", filepath.Join(t.TempDir(), "early"))
-		}
-		c.Stop(id)
-		gateway.awaitProgress(t)
-		c.Start(id, c.tagma)
-		c.awaitHealth(version)
-	}
-	progress("replaced every binary")
-	c.rollBackAndForward(released.tagma, version, gateway)
+	c.replaceBinaries(nodes, gateway, table.Keyspaces()[0])
+	progress("replaced every binary, and moved a shard while both builds ran")
+	c.rollBackAndForward(binary, NewestRelease.Protocol(), gateway)
 	progress("took a killed and a stopped node back to the release, and forward again")
-	if enables {
-		commandFails(t, "--propose", c.tagma, "upgrade", "--dir", c.Dir, "--yes")
-		c.upgrade()
-		progress("enabled the newest protocol")
-	}
-	checkReleasedLogins(t, c, released.tagma)
-	progress("turned legacy logins off")
-
+	checkReleasedLogins(t, c, binary)
 	released.moveAway("load")
+	receipt := checkWithBothTools(t, c, &released)
+	progress("used the release's tools")
+
+	gateway.stop()
+	verifyWatcher()
+	append(all, transactions).update(c.tagma)
+	verifyWatcher = gateway.watch(t)
+	progress("updated the programs and gateways")
+	commandFails(t, "--propose", c.tagma, "upgrade", "--dir", c.Dir, "--yes")
+	c.upgrade()
+	progress("enabled the newest protocol")
+
+	c.moveAway("kubernetes")
 	c.moveAway(table.Keyspaces()[1])
 	progress("moved a keyspace and a shard")
 	c.Stop(0)
-	if enables {
-		refusedUntouched(t, fmt.Sprint("protocol version ", client.NewestProtocol()), released.tagma, c.NodeDir(0))
-	}
+	refusedUntouched(t, fmt.Sprint("protocol version ", client.NewestProtocol()), binary, c.NodeDir(0))
 	c.Start(0, c.tagma)
 	progress("restarted a node")
 
-	all.stopAndVerify(t)
+	append(all, transactions).stopAndVerify(t)
 	verifyWatcher()
-	verifyTransactions()
-	checkWithBothTools(t, c, &released)
+	output(t, c.Dir, c.tagma, "receipt", "verify", receipt, "--genesis", "client/genesis.json")
+	c.awaitHealth(client.NewestProtocol())
+	c.requireNoEvidence()
 
-	c.followREADME(released.tagma)
-	all.stopAndVerify(t)
-	verifyTransactions()
+	c.followREADME()
+	append(all[:len(all)-1], transactions).stopAndVerify(t) // nothing has renewed the lease of the last
+}
+
+// replaceBinaries restarts each node with this build, and moves a keyspace halfway.
+func (c *operated) replaceBinaries(nodes int, load *keyLoad, keyspace string) {
+	version := NewestRelease.Protocol()
+	for id := range nodes {
+		if id == nodes/2 {
+			c.moveAway(keyspace)
+		}
+		if id == nodes-1 {
+			commandFails(c.t, fmt.Sprintf("node %d supports only protocol version %d", id, version),
+				c.tagma, "upgrade", "--dir", c.Dir, "--propose", filepath.Join(c.t.TempDir(), "early"))
+		}
+		c.Stop(id)
+		load.awaitProgress(c.t)
+		c.Start(id, c.tagma)
+		c.awaitHealth(version)
+	}
 }
 
 // followREADME runs the README's commands with this cluster in the place of the demo. As there, node 2 lies
 // while a client keeps writing, and the commands end once the cluster has removed it.
-func (c *operated) followREADME(released string) {
+func (c *operated) followREADME() {
 	blocks, err := platform.CodeBlocks(os.DirFS(testcluster.Source(c.t)), "README.md")
 	check(c.t, err)
 	first := func(fence string) string { // the second plain block needs etcdctl
@@ -106,7 +114,7 @@ func (c *operated) followREADME(released string) {
 	c.Stop(2)
 	c.Start(2, c.tagma, "--byzantine", "lie")
 	c.run("table", "create", "demo", "--shards", "12") // so that the liar's groups have writes
-	writes := startGateway(c.t, released, filepath.Join(c.Dir, "client-1"), "demo")
+	writes := startGateway(c.t, c.tagma, filepath.Join(c.Dir, "client-1"), "demo")
 	shell := testcluster.NewCLI(c.t, "timeout", "TAGMA_DIR="+c.Dir, "TAGMA_TIMEOUT=1m", "PATH="+filepath.Dir(c.tagma)+":"+os.Getenv("PATH"))
 	shell.Expect(0, "OK\ngreeting\nhello\n", "4m", "bash", "-ec", first("sh"))
 	shell.Expect(4, "it has no replica left", "4m", "bash", "-ec", first("sh exit=4"))
@@ -136,36 +144,47 @@ func (c *operated) rollBackAndForward(released string, version int, load *keyLoa
 	}
 }
 
-// checkWithBothTools requires that the commands of both builds accept a receipt and find no fault.
-func checkWithBothTools(t *testing.T, c, released *operated) {
-	receipt := filepath.Join(t.TempDir(), "receipt.json")
+// checkWithBothTools requires that the commands of both builds accept a receipt and find no fault. It returns the receipt's path.
+func checkWithBothTools(t *testing.T, c, released *operated) (receipt string) {
+	receipt = filepath.Join(t.TempDir(), "receipt.json")
 	released.run("get", loadKey(1), "--keyspace", "load", "--verified", "--receipt", receipt)
 	for _, tool := range []*operated{c, released} {
 		output(t, c.Dir, tool.tagma, "receipt", "verify", receipt, "--genesis", "client/genesis.json")
-		tool.awaitHealth(client.NewestProtocol())
+		tool.awaitHealth(NewestRelease.Protocol())
 		tool.requireNoEvidence()
 	}
+	return receipt
 }
 
-// startTransactions writes each key to a table and to the keyspace "journal" in one transaction.
-// verify stops that, and requires every key in both.
-func startTransactions(t *testing.T, tagma, dir string) (verify func()) {
-	l := &keyLoad{cli: testcluster.NewCLI(t, tagma), flags: []string{"--dir", dir, "--table", "entries"}}
-	l.cli.Output("table", "create", "entries", "--dir", dir, "--timeout", "1m")
-	l.start(t, time.Second, func(key string) (string, error) {
-		txn := fmt.Sprintf("\nput %[1]s %[1]s\nput %[1]s %[1]s --keyspace journal\n\n", key)
-		if err := l.cli.Stdin(txn).Run(l.args("txn")...).Err(); err != nil {
-			return "", err
-		}
-		value, err := l.run("get", key, "--print-value-only")
-		return strings.TrimSpace(value), err
-	})
-	return func() {
-		l.stop()
-		for _, place := range []string{"--table=entries", "--keyspace=journal"} {
-			l.flags = []string{"--dir", dir, place}
-			l.stopAndVerify(t)
-		}
+// transactionLoad writes each key to a table and to the keyspace "journal" in one transaction.
+type transactionLoad struct {
+	keyLoad
+	dir string
+}
+
+func startTransactions(t *testing.T, tagma, dir string) *transactionLoad {
+	l := &transactionLoad{dir: dir}
+	l.flags = []string{"--dir", dir, "--table", "entries"}
+	output(t, "", tagma, "table", "create", "entries", "--dir", dir, "--timeout", "1m")
+	l.startWith(t, tagma, time.Second, func(string) putAndGet { return l.write })
+	return l
+}
+
+func (l *transactionLoad) write(key string) (string, error) {
+	txn := fmt.Sprintf("\nput %[1]s %[1]s\nput %[1]s %[1]s --keyspace journal\n\n", key)
+	if err := l.cli.Stdin(txn).Run(l.args("txn")...).Err(); err != nil {
+		return "", err
+	}
+	value, err := l.run("get", key, "--print-value-only")
+	return strings.TrimSpace(value), err
+}
+
+func (l *transactionLoad) stopAndVerify(t *testing.T) {
+	t.Helper()
+	l.stop()
+	for _, place := range []string{"--table=entries", "--keyspace=journal"} {
+		l.flags = []string{"--dir", l.dir, place}
+		l.keyLoad.stopAndVerify(t)
 	}
 }
 
@@ -173,15 +192,6 @@ func foundReleased(t *testing.T, tagma string, nodes int) *operated {
 	c := testcluster.NewCLI(t, tagma).Init(filepath.Join(t.TempDir(), "cluster"), nodes, "--group-size", "4", "--operators", "2", "--threshold", "2", "--clients", "2", "--demo")
 	c.StartAll(tagma)
 	return operate(t, c)
-}
-
-// govern runs an operator command at threshold 2.
-func (c *operated) govern(args ...string) {
-	c.t.Helper()
-	proposal := filepath.Join(c.t.TempDir(), "proposal")
-	c.run(append(args, "--propose", proposal)...)
-	sign(c.t, c.tagma, c.Dir, proposal)
-	c.run("proposal", "submit", proposal)
 }
 
 func (c *operated) upgrade() {
@@ -201,9 +211,14 @@ func (c *operated) moveAway(keyspace string) {
 	c.await("the move of "+keyspace, func(s *directory.Snapshot) bool { return s.Owner([]byte(keyspace)).ID == target && noneBusy(s) })
 }
 
-// startGateway uses a table through a gateway, which keeps its sessions and routes throughout.
+// startGateway uses a table through a gateway, which keeps its sessions and routes until an update.
 func startGateway(t *testing.T, tagma, dir, table string) *keyLoad {
-	cli := testcluster.NewCLI(t, tagma)
+	l := &keyLoad{flags: []string{"--dir", dir, "--table", table}}
+	l.startWith(t, tagma, 100*time.Millisecond, func(string) putAndGet { return throughGateway(t, l.cli, dir, table) })
+	return l
+}
+
+func throughGateway(t *testing.T, cli testcluster.CLI, dir, table string) putAndGet {
 	address, _ := cli.Gateway("--dir", dir, "--timeout", "1m")
 	call := func(method, path, body string) (string, error) {
 		request, err := http.NewRequest(method, "http://"+address+path, strings.NewReader(body))
@@ -224,15 +239,13 @@ func startGateway(t *testing.T, tagma, dir, table string) *keyLoad {
 		_, err := call("GET", "/livez", "")
 		return err
 	})
-	l := &keyLoad{cli: cli, flags: []string{"--dir", dir, "--table", table}}
-	l.start(t, 100*time.Millisecond, func(key string) (string, error) {
+	return func(key string) (string, error) {
 		path := "/v1/keys/" + key + "?table=" + table
 		if answer, err := call("PUT", path, key); err != nil {
 			return answer, err
 		}
 		return call("GET", path, "")
-	})
-	return l
+	}
 }
 
 // watch starts a watcher. Once the load has stopped, verify requires that it saw each write once.

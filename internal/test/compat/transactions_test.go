@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
@@ -24,8 +23,6 @@ func TestReleasedClientContendsWithNewOnes(t *testing.T) {
 	nodes.StartAll(testcluster.Tagma(t))
 	c := operate(t, nodes)
 	c.awaitHealth(NewestRelease.Protocol())
-	c.run("upgrade", "--yes")
-	c.awaitHealth(client.NewestProtocol())
 	c.run("table", "create", "bank", "--shards", "2")
 	bank := openBank(t, c.Dir)
 	s, err := c.conn.Directory(t.Context())

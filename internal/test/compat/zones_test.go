@@ -18,8 +18,8 @@ import (
 const zones = 3
 
 // TestScaleOutToThreeZones follows docs/operating/plan.md#zones. A cluster of the last release with
-// groups of four is upgraded and resized, and then loses each zone. That release's clients keep
-// writing, reading and watching, and none of their calls may fail.
+// groups of four is upgraded and resized, and then loses each zone. Its clients, which are updated before
+// the new protocol is enabled, keep writing, reading and watching, and none of their calls may fail.
 func TestScaleOutToThreeZones(t *testing.T) {
 	for _, nodes := range []int{6, 9} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) { resizeToThreeZones(t, nodes) })
@@ -32,7 +32,7 @@ func resizeToThreeZones(t *testing.T, nodes int) {
 	processes.StartAll(released)
 	c := operate(t, processes)
 	output(t, "", released, "table", "create", "orders", "--shards", "4", "--dir", c.Dir, "--timeout", "1m")
-	gateway, verifyTransactions := startGateway(t, released, filepath.Join(c.Dir, "client-1"), "orders"), startTransactions(t, released, c.Dir)
+	gateway, transactions := startGateway(t, released, filepath.Join(c.Dir, "client-1"), "orders"), startTransactions(t, released, c.Dir)
 	verifyWatcher := gateway.watch(t)
 	progress := func(after string) {
 		t.Helper()
@@ -44,6 +44,10 @@ func resizeToThreeZones(t *testing.T, nodes int) {
 		c.Start(id, c.tagma)
 		c.awaitReplicas(4)
 	}
+	gateway.stop()
+	verifyWatcher()
+	loads{gateway, transactions}.update(c.tagma)
+	verifyWatcher = gateway.watch(t)
 	c.run("upgrade", "--yes")
 	progress("upgraded")
 
@@ -74,7 +78,7 @@ func resizeToThreeZones(t *testing.T, nodes int) {
 	}
 	gateway.stopAndVerify(t)
 	verifyWatcher()
-	verifyTransactions()
+	transactions.stopAndVerify(t)
 	c.requireNoEvidence()
 }
 

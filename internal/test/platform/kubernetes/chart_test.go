@@ -31,9 +31,10 @@ func TestChartOnKubelet(t *testing.T) {
 			o.use("previous")
 			o.follow("tagma init", "YOUR_REPOSITORY", oneSmallHost+",image.tag="+previousTag)
 			o.use("current")
-			applications := []*application{o.startApplication("previous"), o.startApplication("current")}
-			o.upgradeUnderLoad(applications)
-			o.backUpAndRestore(applications)
+			previous, current := o.startApplication("previous"), o.startApplication("current")
+			o.underLoad([]*application{previous, current}, o.replaceImages)
+			o.underLoad([]*application{current}, o.enableNewestProtocol) // which the previous release's gateway lacks
+			o.backUpAndRestore([]*application{current})
 			o.checkBackupReportsDamage()
 		})
 		t.Run("install", func(t *testing.T) {
@@ -138,7 +139,8 @@ func (o *operator) loseVolumes() {
 	o.await("kubectl exec client -- etcdctl get greeting | grep hello")
 }
 
-func (o *operator) upgradeUnderLoad(applications []*application) {
+// underLoad takes a step while applications write. None of their writes may fail, or be lost.
+func (o *operator) underLoad(applications []*application, step func()) {
 	ctx, stop := context.WithCancel(o.Context())
 	var writers sync.WaitGroup
 	defer writers.Wait()
@@ -146,20 +148,8 @@ func (o *operator) upgradeUnderLoad(applications []*application) {
 	for _, a := range applications {
 		writers.Go(func() { a.write(ctx) })
 	}
-	pods := "kubectl get pods tagma-{0,1,2,3} -o jsonpath='{.items[*].metadata.uid}'"
-	before := o.run(pods)
-	o.follow("--set image.tag=")
-	o.forwardPort()
-	if o.run(pods) != before {
-		o.Error("helm upgrade has replaced a pod")
-	}
-	o.expect(o.run("kubectl exec tagma-0 -- tagma version"), compat.NewestVersion)
 	awaitWrites(o, applications)
-	o.restartNodes()
-	o.expect(o.run("kubectl exec tagma-0 -- tagma version"), release.Version)
-	o.run(platform.ProtocolCheck(client.NewestProtocol() - 1))
-	o.follow("tagma upgrade")
-	o.run(platform.ProtocolCheck(client.NewestProtocol()))
+	step()
 	awaitWrites(o, applications)
 	stop()
 	writers.Wait()
@@ -170,6 +160,25 @@ func (o *operator) upgradeUnderLoad(applications []*application) {
 		}
 		check(o, a.hasAllKeys())
 	}
+}
+
+func (o *operator) replaceImages() {
+	pods := "kubectl get pods tagma-{0,1,2,3} -o jsonpath='{.items[*].metadata.uid}'"
+	before := o.run(pods)
+	o.follow("--set image.tag=")
+	o.forwardPort()
+	if o.run(pods) != before {
+		o.Error("helm upgrade has replaced a pod")
+	}
+	o.expect(o.run("kubectl exec tagma-0 -- tagma version"), compat.NewestVersion)
+	o.restartNodes()
+	o.expect(o.run("kubectl exec tagma-0 -- tagma version"), release.Version)
+}
+
+func (o *operator) enableNewestProtocol() {
+	o.run(platform.ProtocolCheck(client.NewestProtocol() - 1))
+	o.follow("tagma upgrade")
+	o.run(platform.ProtocolCheck(client.NewestProtocol()))
 }
 
 // restartNodes follows the manual's loop, which also succeeds if it stops early at a fault.

@@ -1,0 +1,54 @@
+package compat
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// refusalOfRelease is in what the release says when nodes close its connections without a greeting.
+const refusalOfRelease = "the nodes refuse key"
+
+// TestUpgradeRefusesTheReleasedPrograms enables the newest protocol beside a watch and a gateway of the release.
+// They and its commands must fail without changing anything. Their timeout is longer than the test may take.
+func TestUpgradeRefusesTheReleasedPrograms(t *testing.T) {
+	t.Parallel()
+	released := NewestRelease.Binary(t)
+	c := startAll(t, testcluster.NewCLI(t, released).Init(filepath.Join(t.TempDir(), "cluster"), 4, "--clients", "2"))
+	dir := filepath.Join(c.Dir, "client-1")
+	old := testcluster.NewCLI(t, released, "TAGMA_DIR="+dir, "TAGMA_TIMEOUT=1h")
+	gateway := pb.NewKVClient(c.etcdGateway(released, "client-1", "default"))
+	must(gateway.Put(t.Context(), &pb.PutRequest{Key: []byte("k"), Value: []byte("before")}))
+	watch := old.Start("watch", "k", "--rev", "1")
+	watch.Stdout.Find("befor")
+	testcluster.Until(t, "a node to name the old program", func() bool { return strings.Contains(c.Node(0).Log(), "serving a program of an older release") })
+	operator := filepath.Join(t.TempDir(), "operator") // this build stores what the release cannot read
+	check(t, os.CopyFS(operator, os.DirFS(filepath.Join(c.Dir, "operator"))))
+	current := connect(t, c.Dir, "default")
+	equal(t, pairs(t, current, kv.Range{Interval: everything}), "k=before")
+
+	c.enableNewestProtocol()
+	watch.Stderr.Find(refusalOfRelease)
+	for _, line := range []string{"put k after", "del k", "get k", "watch k"} {
+		old.Expect(1, refusalOfRelease, strings.Fields(line)...)
+	}
+	if _, err := gateway.Put(t.Context(), &pb.PutRequest{Key: []byte("k")}); err == nil || !strings.Contains(err.Error(), "permission denied") {
+		t.Errorf("a put through the release's gateway gives %v", err)
+	}
+	backup := filepath.Join(t.TempDir(), "backup")
+	old.Expect(1, "", "backup", backup, "--dir", operator, "--timeout", "5s") // an operator's key may be about to be admitted, so it waits
+	if _, err := os.Stat(backup); !os.IsNotExist(err) {
+		t.Errorf("the refused backup has left a directory: %v", err)
+	}
+	testcluster.NewCLI(t, c.tagma).Expect(4, "refused programs of an older release", "doctor", "--dir", c.Dir, "--timeout", "1m")
+
+	equal(t, pairs(t, current, kv.Range{Interval: everything}), "k=before")
+	output(t, "", c.tagma, "put", "k", "rebuilt", "--dir", dir, "--timeout", "1m")
+	c.requireNoEvidence()
+}
