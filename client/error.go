@@ -69,7 +69,8 @@ func refusedBy(code kv.Code) *Error {
 }
 
 // ErrDenied is within the Error of an operation that the client's key may not perform:
-// the key is read-only, confined to other keyspaces, revoked, or was never added. The
+// the key lacks a right, is confined to other keyspaces, was revoked, or was never added. Where a right
+// is missing, the Error's next step is the command that grants it. The
 // outcome is [Unknown] only for a write that was sent before the client found out.
 var ErrDenied = conn.ErrDenied
 

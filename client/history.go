@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -134,7 +135,19 @@ const (
 func (c *Client) revisionsOfRanges(ctx context.Context, from, to int64, s *Selection) ([]Revision, int64, error) {
 	intervals := s.cover(maxReadRanges)
 	if len(intervals) == 1 || to-from < fewRevisions {
-		return c.revisionsOf(ctx, from, to, s.hull(), s)
+		intervals = []kv.Interval{s.hull()}
+	}
+	list, next, err := c.revisionsOfEach(ctx, from, to, intervals, s)
+	if errors.Is(err, kv.CodeNoRight) && len(s.spans()) > len(intervals) { // perhaps only for the keys between the ranges
+		return c.revisionsOfEach(ctx, from, to, s.cover(subscription.MaxRanges), s)
+	}
+	return list, next, err
+}
+
+// revisionsOfEach reads the changes of disjoint intervals at the same time.
+func (c *Client) revisionsOfEach(ctx context.Context, from, to int64, intervals []kv.Interval, s *Selection) ([]Revision, int64, error) {
+	if len(intervals) == 1 {
+		return c.revisionsOf(ctx, from, to, intervals[0], s)
 	}
 	lists, nexts, errs := make([][]Revision, len(intervals)), make([]int64, len(intervals)), make([]error, len(intervals))
 	var reading sync.WaitGroup

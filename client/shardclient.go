@@ -118,8 +118,8 @@ func follow[R any](c *Client, do func(*Client) (R, error)) (R, error) {
 // ErrNoTable where one of them is the cause. reply came with the refusal.
 func (c *Client) explainRefusal(ctx context.Context, reply kv.Reply, err error) error {
 	p := &c.part
-	if err == nil || p.node == nil || Unknown(err) {
-		return err
+	if err == nil || p.node == nil || Unknown(err) || errors.Is(err, kv.CodeNoRight) {
+		return c.explainGrants(reply, err)
 	}
 	switch pointer, _ := reply.(kv.ShardReply); {
 	case p.node.learn(pointer.Header):

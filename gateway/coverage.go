@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 )
 
 // maxBoundBytes limits either end of a subscribed range. All users of a gateway share the memory that a
@@ -26,6 +27,20 @@ func spanOf(keys kv.Interval) changes.Span {
 		span = changes.SpanOf(keys.Key, nil)
 	}
 	return changes.Widen([]changes.Span{span}, 1, maxBoundBytes)[0]
+}
+
+// confine makes an interest ask for a whole granted prefix, if the gateway's key may read only some. The replicas refuse
+// a subscription that reaches beyond those, as a widened one might. The prefixes are so few that none needs widening.
+func (in *interest) confine(grants machine.Grants) {
+	in.confined = grants.Whole() == machine.NoRight && len(grants.Prefixes) > 0
+	if !in.confined {
+		return
+	}
+	for _, p := range grants.Prefixes {
+		if granted := spanOf(kv.Prefix([]byte(p.Prefix))); changes.Cover([]changes.Span{granted}, in.keys) {
+			in.keys = granted
+		}
+	}
 }
 
 func (c coverage) covers(in *interest) bool {
@@ -83,7 +98,7 @@ func (b *burst) widen(base coverage, interests []*interest) coverage {
 		return base
 	}
 	b.widenings++
-	if b.widenings <= exactWidenings {
+	if b.widenings <= exactWidenings || slices.ContainsFunc(interests, func(in *interest) bool { return in.confined }) {
 		b.prefix = bytes.Clone(interests[0].keys.Lo)
 		return base.with(interests)
 	}

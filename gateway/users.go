@@ -126,6 +126,9 @@ func (u *users) feedOf(ctx context.Context, key feedKey, c *client.Client) (f *f
 		}
 	}
 	f.streams++
+	f.mu.Lock()
+	f.grants = c.ControlPlane().Grants()
+	f.mu.Unlock()
 	return f, func() {
 		u.mu.Lock()
 		defer u.mu.Unlock()

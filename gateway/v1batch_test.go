@@ -223,7 +223,7 @@ func TestBatchHasTheRightsOfItsUserInATable(t *testing.T) {
 	o := cluster.Options
 	o.Key = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	cluster.Submit(testcluster.Admin(t, cluster.Options), &directory.PutClient{Client: directory.Client{
-		Key: auth.NewSigner(o.Key).Public(), Name: "gateway", Rights: directory.Write | directory.Delegate}})
+		Key: auth.NewSigner(o.Key).Public(), Name: "gateway", Rights: directory.Write | directory.Admin | directory.Delegate}})
 	c := testcluster.Connect(t, o)
 	testcluster.Await(t, func() error { _, _, err := c.Get(t.Context(), []byte("k")); return err })
 	table, err := c.CreateTable(t.Context(), "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 1}})

@@ -361,7 +361,7 @@ func (w *watches) events(ctx context.Context, one *watcher, to int64) error {
 			return status.Error(codes.Unavailable, "tagma: request timed out") // the client asks again
 		}
 		return w.forgotten(ctx, one, compacted)
-	} else if code == kv.CodeDenied {
+	} else if code == kv.CodeDenied || code == kv.CodeNoRight {
 		return w.deny(ctx, one, w.g.at(one.next-1), asStatus(ctx, err))
 	} else if err != nil {
 		return asStatus(ctx, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 )
 
 const (
@@ -62,6 +63,7 @@ type feed struct {
 
 	mu        sync.Mutex
 	log       eventLog
+	grants    machine.Grants     // of the gateway's key, as known when the last stream came
 	interests map[*interest]bool // admitted; current and successor cover all of them
 	waiting   map[*interest]bool // both are bounded by the budget, like their watchers
 	current   *source            // nil while idle, after a failure, and during step 4
@@ -81,7 +83,8 @@ type feed struct {
 // interest is what one watcher needs from a feed.
 type interest struct {
 	interval kv.Interval
-	keys     changes.Span // spanOf(interval)
+	keys     changes.Span // spanOf(interval), or more if it is confined
+	confined bool         // see confine
 	prev     bool
 	cursor   *cursor
 	now      int64 // a revision that the keyspace had reached shortly before
@@ -108,6 +111,7 @@ func (f *feed) want(keys kv.Interval, prev bool, now permit, at *cursor) *intere
 	in.rules.Store(now.rules)
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	in.confine(f.grants)
 	if in.err = f.over; in.err != nil {
 		return in
 	}

@@ -131,7 +131,7 @@ func (f *feed) checkSorted(ctx context.Context, list []*interest, rules int64) e
 		for _, in := range list {
 			in.rules.Store(rules)
 		}
-	case !errors.Is(err, kv.CodeDenied):
+	case !errors.Is(err, kv.CodeDenied) && !errors.Is(err, kv.CodeNoRight):
 		return err
 	case len(list) == 1:
 		list[0].denied.Store(true)
@@ -151,7 +151,7 @@ func hullOf(list []*interest) (hull kv.Interval) {
 	}
 	spans := make([]changes.Span, len(list))
 	for i, in := range list {
-		spans[i] = in.keys
+		spans[i] = spanOf(in.interval)
 	}
 	hull.Key, hull.End = changes.Widen(changes.Merge(spans), 1, maxBoundBytes)[0].Interval()
 	return hull

@@ -50,7 +50,7 @@ const (
 	AccessStatus  Verb = iota // tell whether the rules are in force
 	AccessEnable              // wants a user root that has the role root
 	AccessDisable             // what the rules say is kept
-	AccessCheck               // do nothing, unless refused: the user needs Role, if it is given, and Permission, if it has a key
+	AccessCheck               // do nothing, unless refused: the user needs Role, if it is given, and Permission, if it has a key; see also CheckAdmin
 
 	UserAdd    // with Secret
 	UserDelete // ends its logins
@@ -97,7 +97,7 @@ func LoginStatement(keyspace []byte, client auth.PublicKey, user string) []byte 
 	return append(b, user...)
 }
 
-// judge is the one place that decides whether an operation may be done, while the rules
+// judge is the one place that decides whether a granted operation may be done, while the rules
 // are in force, by a client that says for whom it acts. It returns the operation itself.
 // As in etcd, who has the role root may do everything.
 func (s *store) judge(op Op) (Op, Code) {

@@ -93,6 +93,9 @@ func rangeDeletes(ops []Op) (count int) {
 
 // checkPut finds what a put needs and is not there.
 func (s *store) checkPut(op Put) Code {
+	if code := s.checkCreate(op); code != CodeOK {
+		return code
+	}
 	if op.IgnoreValue || op.IgnoreLease {
 		found := false
 		s.visit(Interval{Key: op.Key}, s.revision, func(row) bool {

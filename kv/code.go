@@ -58,7 +58,9 @@ const (
 	CodeNotInManifest Code = 43 // the manifest names another client, keyspace or part
 	CodeRepeatedPart  Code = 44 // the keyspace has prepared or cancelled the transaction before
 
-	codes = 45
+	CodeNoRight Code = 45 // the operators have not granted it to the client key; the Reply is a MissingRight
+
+	codes = 46
 )
 
 // texts are for people; gateways that imitate etcd have texts of their own.
@@ -111,6 +113,8 @@ var texts = [codes]string{
 	CodeLeasedKey:     "kv: a transaction across routes or keyspaces names a key that has a lease",
 	CodeNotInManifest: "kv: the transaction's manifest names another client, keyspace or part",
 	CodeRepeatedPart:  "kv: the transaction was already prepared or cancelled in this keyspace",
+
+	CodeNoRight: "kv: the client key has not been granted the right to do this",
 }
 
 // Error is the code's text in English.

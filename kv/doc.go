@@ -10,8 +10,8 @@
 // It is not a server and not a database: it knows no client, session, clock
 // or disk. The host calls Machine.Execute with the rows of the keyspace and
 // the bytes of one operation; clients and gateways use Op, DecodeOp, Result
-// and DecodeResult. Who may do what is decided in one place, judge (access.go), for every
-// operation that comes in, as one and within transactions.
+// and DecodeResult. Every operation that comes in, alone or within a transaction, must pass
+// the client key's grants (grants.go) and then the user's roles (judge in access.go).
 //
 // The one rule: what Execute returns and writes follows from the rows and the
 // operation alone. Operations are hostile input: a malformed one yields a

@@ -154,14 +154,18 @@ func ReadOnly(op Op) bool {
 	})
 }
 
-// run does what the shard header and the rules allow.
+// run does what the shard header, the grants and the rules allow.
 func (s *store) run(op Op) (Reply, Code) {
 	if op, ok := bare(op).(Cancel); ok {
 		return s.cancel(op)
 	}
 	switch op, code := s.enterShard(op); code {
 	case CodeOK:
-		return s.runAllowed(op)
+		reply, code := s.runAllowed(op)
+		if code == CodeNoRight {
+			reply = *s.missing
+		}
+		return reply, code
 	case CodeSplit:
 		return s.shardReply(), code
 	default:
@@ -172,6 +176,9 @@ func (s *store) run(op Op) (Reply, Code) {
 func (s *store) runAllowed(op Op) (Reply, Code) {
 	if !protocol.Has(s.protocol, protocol.Sweeps) && contains(op, isSweep) {
 		return nil, CodeMalformed
+	}
+	if code := s.checkGrants(op); code != CodeOK {
+		return nil, code
 	}
 	if reply, code, ok := s.runLoginOp(op); ok {
 		return reply, code

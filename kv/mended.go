@@ -69,16 +69,18 @@ func (m *mended) touches(i Interval) bool {
 }
 
 // depends reports whether the effect of an operation may differ from what it was.
-func (m *mended) depends(op Op, h head) bool {
+func (m *mended) depends(op Op, h head, grants machine.Grants) bool {
+	h.enabled = h.enabled || len(grants.Prefixes) > 0 // like a role, a prefix forbids a lease that has other keys
 	switch op := withoutTable(op).(type) {
 	case Put:
-		return (op.IgnoreValue || op.IgnoreLease) && m.touches(Key(op.Key)) || m.leases.has(op.Lease) || m.leases.mayForbid(op.Lease, h)
+		asksIfExists := op.IgnoreValue || op.IgnoreLease || grants.Of(op.Key) == machine.RightCreate
+		return asksIfExists && m.touches(Key(op.Key)) || m.leases.has(op.Lease) || m.leases.mayForbid(op.Lease, h)
 	case Revoke:
 		return m.leases.mayForbid(op.ID, h)
 	case KeepAlive:
 		return m.leases.mayForbid(op.ID, h)
 	case Prepare:
-		return m.depends(op.Part, h)
+		return m.depends(op.Part, h, grants)
 	case Drop:
 		return op.Revision != 0 && m.exactUpTo < maxRevision
 	case Replay:
@@ -86,7 +88,7 @@ func (m *mended) depends(op Op, h head) bool {
 	case Access: // a refused UserAdd must not set a password now, and users have the role root even without its row
 		return op.Do == UserAdd && (m.users[op.User] || m.rulesHidden) || op.Do == RoleDelete && op.Role == Root && (m.roles[Root] || m.rulesHidden)
 	case Txn:
-		return slices.ContainsFunc(op.Compares, m.uncertain) || slices.ContainsFunc(slices.Concat(op.Then, op.Else), func(inner Op) bool { return m.depends(inner, h) })
+		return slices.ContainsFunc(op.Compares, m.uncertain) || slices.ContainsFunc(slices.Concat(op.Then, op.Else), func(inner Op) bool { return m.depends(inner, h, grants) })
 	}
 	return false
 }
@@ -129,7 +131,7 @@ func decodeBare(b []byte) Op {
 func (m *mended) Repeat(rows machine.Rows, call machine.Call, execute func() []byte) (certain bool) {
 	op, before := decodeBare(call.Op), readHead(rows)
 	s := newStore(rows, before, call)
-	if m.depends(op, before) || m.edited && s.deletesLongRange(op) { // the log does not say whether it waited
+	if m.depends(op, before, call.Grants) || m.edited && s.deletesLongRange(op) { // the log does not say whether it waited
 		m.giveUp(rows, call, op)
 		return false
 	}

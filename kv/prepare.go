@@ -214,10 +214,11 @@ func (s *store) previewRange(op Range, earlier Op) RangeReply {
 var _ twophase.Machine = Machine{}
 
 // CommitPart applies the writes that a Prepare has checked and stored, as one revision. Only
-// replicas call it, once the transaction has committed. No access rule or limit applies any more.
+// replicas call it, once the transaction has committed. No grant, access rule or limit applies any more.
 // They also call it to resume the expiry of a lease that has waited for the decision.
 func (Machine) CommitPart(rows machine.Rows, call machine.Call) {
 	before := readHead(rows)
+	call.Grants = machine.Grants{}
 	s := newStore(rows, before, call)
 	s.author = cmp.Or(writerOf(call.Op), Writer{Cause: CauseClient}) // a part from before protocol version 9 names nobody
 	d := lenientDecoder()

@@ -3,6 +3,7 @@ package kv
 import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/machine"
 )
 
 // The operations with which contended transactions take turns. They need protocol version 4.
@@ -91,11 +92,12 @@ func (op Queue) asTxn() (txn Txn) {
 
 func (s *store) owner() twophase.Owner { return twophase.OwnerOf(s.client, s.userName) }
 
-// wantedKeys is lockedKeys with the user's permissions.
+// wantedKeys is lockedKeys with the client key's grants and the user's permissions.
 func (s *store) wantedKeys(op Txn) []twophase.Key {
 	keys := lockedKeys(op)
 	for i, k := range keys {
-		keys[i].ReadOnly = !k.Write && s.rights != nil && !s.rights.write.cover(Key(k.Name))
+		roleReads := s.rights != nil && !s.rights.write.cover(Key(k.Name))
+		keys[i].ReadOnly = !k.Write && (roleReads || s.grants.Of(k.Name) < machine.RightWrite)
 	}
 	return keys
 }

@@ -30,7 +30,7 @@ type Result struct {
 	Code      Code
 	Revision  int64 // of the store, after the operation
 	Compacted int64 // with CodeCompacted: the lowest revision that can be read, else 0
-	Reply     Reply // with CodeOK or CodeSplit, else nil
+	Reply     Reply // with CodeOK, CodeSplit or CodeNoRight, else nil
 }
 
 // Reply is what an operation that is done has to say: PutReply, RangeReply,
@@ -125,6 +125,9 @@ func (r Result) Encode() []byte {
 	case CodeSplit:
 		pointer, _ := r.Reply.(ShardReply)
 		w.Bytes(pointer.Header)
+	case CodeNoRight:
+		missing, _ := r.Reply.(MissingRight)
+		missing.encode(&w)
 	}
 	return w.B
 }
@@ -212,6 +215,8 @@ func DecodeResult(b []byte) (Result, error) {
 		res.Compacted = d.I64()
 	case CodeSplit:
 		res.Reply = ShardReply{Header: d.Bytes(shard.MaxHeader)}
+	case CodeNoRight:
+		res.Reply = d.missingRight()
 	}
 	if err := d.Done(); err != nil {
 		return Result{}, err

@@ -65,6 +65,7 @@ type store struct {
 	keyspace []byte
 	client   auth.PublicKey // who asks
 	grants   machine.Grants // of that client key
+	missing  *MissingRight  // see lack
 	userName string         // for whom, while the rules are in force
 	author   Writer         // of its versions, without their time; see writer
 	rights   *rights        // of the user for whom it asks; nil: all

@@ -36,6 +36,9 @@ func (changeSource) Authorize(rows machine.Rows, call machine.Call, ranges []cha
 	}
 	g := changes.Grant{Previous: op.PrevKV, From: op.From.Revision}
 	g.Spans = changes.Intersect(ranges, changes.Merge([]changes.Span{changes.SpanOf(op.Keys.Key, op.Keys.End)}))
+	if code := s.checkGrants(readOfSpans(g.Spans)); code != CodeOK {
+		return changes.Grant{}, Result{Code: code}.Encode(), false
+	}
 	if s.rights != nil {
 		readable := make([]changes.Span, len(s.rights.read))
 		for i, r := range s.rights.read {
@@ -49,7 +52,17 @@ func (changeSource) Authorize(rows machine.Rows, call machine.Call, ranges []cha
 	return g, Result{Reply: ChangesReply{Next: op.From}}.Encode(), true
 }
 
-// judgeSubscription applies the checks of run to a read of changes, and returns that read.
+// readOfSpans returns a transaction that needs the same grants as a subscription to some keys.
+func readOfSpans(list []changes.Span) (txn Txn) {
+	for _, span := range list {
+		var read Range
+		read.Key, read.End = span.Interval()
+		txn.Then = append(txn.Then, read)
+	}
+	return txn
+}
+
+// judgeSubscription applies the checks of run, apart from the grants, to a read of changes, and returns that read.
 func (s *store) judgeSubscription(call machine.Call) (KeyChanges, Code) {
 	op, err := decodeCall(s.rows, call)
 	if err != nil {

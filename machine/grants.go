@@ -22,9 +22,12 @@ func (r Right) String() string {
 	return [...]string{"none", "read", "create", "write", "admin"}[r]
 }
 
+// MaxGrantPrefix bounds the bytes of a prefix. A subscription widens longer bounds, which would leave the prefix.
+const MaxGrantPrefix = 128
+
 // PrefixGrant is a right to the keys that begin with a prefix.
 type PrefixGrant struct {
-	Prefix string // not empty
+	Prefix string // 1 to MaxGrantPrefix bytes
 	Right  Right  // RightRead, RightCreate or RightWrite
 }
 

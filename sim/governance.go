@@ -34,7 +34,7 @@ func newGovernance(w *World) *governance {
 		f.Nodes, f.Groups[0].Nodes = append(f.Nodes, identity(id, key)), append(f.Groups[0].Nodes, id)
 	}
 	for _, c := range w.clients {
-		f.Policy.Put(directory.Client{Key: c.key(), Rights: directory.Write})
+		f.Policy.Put(directory.Client{Key: c.key(), Rights: directory.AdminAt(f.Policy.Protocol)})
 	}
 	if w.hostile != nil {
 		w.hostile.register(&f.Policy)

@@ -71,7 +71,7 @@ func newHostileClient(w *World) *hostileClient {
 // register gives its keys their rights.
 func (h *hostileClient) register(p *directory.Policy) {
 	for _, s := range h.confined {
-		p.Put(directory.Client{Key: s.Public(), Rights: directory.Write, Keyspaces: []string{string(hostileKeyspace)}})
+		p.Put(directory.Client{Key: s.Public(), Rights: directory.AdminAt(p.Protocol), Keyspaces: []string{string(hostileKeyspace)}})
 	}
 	p.Put(directory.Client{Key: h.readOnly.Public()})
 }

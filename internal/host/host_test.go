@@ -89,7 +89,7 @@ func soleGroup(cfg *message.Config, version int, client auth.PublicKey) *directo
 	}
 	f := &directory.Founding{Policy: directory.FirstPolicy(version),
 		Groups: []directory.FoundingGroup{{ID: cfg.Group, Ranges: directory.Ranges{{Hi: directory.Space}}}}}
-	f.Policy.Put(directory.Client{Key: client, Rights: directory.Write})
+	f.Policy.Put(directory.Client{Key: client, Rights: directory.AdminAt(version)})
 	return f
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/internal/transport"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 )
 
 // refusalTime is how long nodes must refuse the key's connections before calls fail.
@@ -20,16 +21,39 @@ func (l *loop) forbidden(k *Call) *Error {
 	if k.leave || l.s.path.IsPinned() {
 		return nil
 	}
-	key := l.r.Signer.Public()
-	switch x := l.r.table.Policy().Client(key); {
-	case x == nil:
+	key, policy := l.r.Signer.Public(), l.r.table.Policy()
+	x := policy.Client(key)
+	if x == nil {
 		return Denied("key %.16s is not a client key of this cluster: it was revoked or never added", key)
-	case !x.May(l.s.Name, 0):
-		return Denied("client %q may not use keyspace %q, only %q", x.Name, l.s.Name, strings.Join(x.Keyspaces, ", "))
-	case !k.Read && k.watch == nil && !x.May(l.s.Name, directory.Create) && !(kv.Machine{}).IsLogin(k.Op):
-		return Denied("client %q is read-only", x.Name)
 	}
-	return nil
+	granted, needed := x.GrantsIn(l.s.Name).Highest(), machine.RightRead
+	if granted >= machine.RightCreate {
+		return nil
+	}
+	if !k.Read && k.watch == nil && !(kv.Machine{}).IsLogin(k.Op) {
+		needed = machine.RightWrite
+	}
+	var e *Error
+	switch {
+	case granted >= needed:
+		return nil
+	case granted == machine.NoRight:
+		e = Denied("client %q may not use keyspace %q, only %q", x.Name, l.s.Name, strings.Join(x.Places(), ", "))
+	case x.Has(directory.Create):
+		e = Denied("client %q is read-only in keyspace %q", x.Name, l.s.Name)
+	default:
+		e = Denied("client %q is read-only", x.Name)
+	}
+	return withRemedy(e, x, policy.Protocol, l.s.Name, kv.MissingRight{Right: needed})
+}
+
+// Grants returns the key's rights in the keyspace by the newest known policy. Without one, they allow everything.
+func (s *Keyspace) Grants() machine.Grants {
+	policy := s.Router.policy.Load()
+	if policy == nil {
+		return machine.Grants{}
+	}
+	return policy.Client(s.Router.Signer.Public()).GrantsIn(s.Name)
 }
 
 // unwelcome returns an error if f+1 members have refused the key's connections for so

@@ -12,11 +12,8 @@ import (
 	"github.com/tagma-db/tagma/machine"
 )
 
-// Bounds of the grants of one client.
-const (
-	MaxGrants      = 64
-	MaxGrantPrefix = 1 << 10 // bytes
-)
+// MaxGrants bounds the grants of one client.
+const MaxGrants = 64
 
 // tablesSuffix is catalog.IndexSuffix. The keyspaces of K's tables are K/tables and those below K/tables/.
 const tablesSuffix = "/tables"
@@ -31,7 +28,7 @@ type Grant struct {
 // Code implements codec.Value.
 func (g *Grant) Code(c *codec.Coder) {
 	c.String(&g.Keyspaces, message.MaxKeyspace)
-	c.String(&g.Prefix, MaxGrantPrefix)
+	c.String(&g.Prefix, machine.MaxGrantPrefix)
 	codec.Enum(c, &g.Right, machine.RightAdmin+1)
 	c.Require(g.Keyspaces != "" && g.Right != machine.NoRight)
 }
@@ -116,8 +113,8 @@ func ParseGrant(text string) (g Grant, err error) {
 		return fail(fmt.Errorf("it must begin with a keyspace or a pattern of 1 to %d bytes", message.MaxKeyspace))
 	case hasPrefix && prefix == "": // as when a script's variable is not set
 		return fail(errors.New("the prefix is empty; leave out the colon to grant all keys"))
-	case len(g.Prefix) > MaxGrantPrefix:
-		return fail(fmt.Errorf("the prefix is longer than %d bytes", MaxGrantPrefix))
+	case len(g.Prefix) > machine.MaxGrantPrefix:
+		return fail(fmt.Errorf("the prefix is longer than %d bytes", machine.MaxGrantPrefix))
 	}
 	return g, g.check()
 }
@@ -192,6 +189,9 @@ func (x *Client) Confined() bool {
 	everything := func(g Grant) bool { return g.Keyspaces == "*" && g.Prefix == "" }
 	return len(x.Keyspaces) > 0 || len(x.Grants) > 0 && !slices.ContainsFunc(x.Grants, everything)
 }
+
+// Places returns the keyspace patterns of the client, or its grants. It is empty for all keyspaces.
+func (x *Client) Places() []string { return append(GrantTexts(x.Grants), x.Keyspaces...) }
 
 // SameRights reports whether two clients differ at most in their keys and names.
 func (x *Client) SameRights(y *Client) bool {

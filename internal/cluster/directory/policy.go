@@ -49,11 +49,14 @@ const (
 )
 
 // FounderRightsAt returns the rights of a client in a genesis of some protocol version that says nothing else.
-func FounderRightsAt(version int) Rights {
+func FounderRightsAt(version int) Rights { return FounderRights | AdminAt(version) }
+
+// AdminAt returns the rights that let a client write and administer under some protocol version.
+func AdminAt(version int) Rights {
 	if protocol.Has(version, protocol.Grants) {
-		return FounderRights | Admin
+		return Write | Admin
 	}
-	return FounderRights
+	return Write
 }
 
 type namedRight struct {

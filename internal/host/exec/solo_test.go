@@ -54,7 +54,7 @@ func newSoloAt(t *testing.T, m machine.Machine, version int) *solo {
 	}
 	f := &directory.Founding{Policy: directory.FirstPolicy(version),
 		Groups: []directory.FoundingGroup{{ID: 1, Ranges: directory.Ranges{{Hi: directory.Space}}}}}
-	f.Policy.Put(directory.Client{Key: client.Public(), Rights: directory.Write})
+	f.Policy.Put(directory.Client{Key: client.Public(), Rights: directory.AdminAt(version)})
 	o := Options{Machine: m, Verifier: auth.Ed25519{}, Sessions: testSessions, Founded: version, Founding: f}
 	return &solo{New(o, &State{Rows: newEngine(t)}, epoch), t, client, 1_000_000_000}
 }

@@ -73,6 +73,7 @@ var codeNames = [256]string{
 	kv.CodeLeasedKey:       "leased-key",
 	kv.CodeNotInManifest:   "not-in-manifest",
 	kv.CodeRepeatedPart:    "repeated-part",
+	kv.CodeNoRight:         "no-right",
 }
 
 var verbNames = [256]string{

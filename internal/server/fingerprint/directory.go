@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/machine"
 )
 
 func identity(key auth.PublicKey) directory.Identity {
@@ -19,7 +20,7 @@ func identity(key auth.PublicKey) directory.Identity {
 
 func founding(key auth.PublicKey, version int) *directory.Founding {
 	policy := directory.FirstPolicy(version)
-	policy.Put(directory.Client{Key: key, Rights: directory.Write})
+	policy.Put(directory.Client{Key: key, Rights: directory.AdminAt(version)})
 	return &directory.Founding{Threshold: 1, Operators: []directory.Operator{{Key: key}}, Nodes: []directory.Identity{identity(key)},
 		Groups: []directory.FoundingGroup{{Nodes: []int{0}, Ranges: directory.Everything()}},
 		Policy: policy}
@@ -46,6 +47,10 @@ func (r *replica) govern() {
 	command(&directory.PutClient{Client: directory.Client{Key: auth.PublicKey{5}, Keyspaces: []string{"a*"}}})
 	if protocol.Has(r.host.Plane().State().Policy.Protocol, protocol.ManyClients) {
 		command(&directory.PutClients{Keys: []directory.NamedKey{{Key: auth.PublicKey{9}, Name: "b"}, {Key: auth.PublicKey{8}, Name: "a"}}, Rights: directory.Write})
+	}
+	if protocol.Has(r.host.Plane().State().Policy.Protocol, protocol.Grants) {
+		grants := []directory.Grant{{Keyspaces: "a", Prefix: "p/", Right: machine.RightCreate}}
+		command(&directory.PutClient{Client: directory.Client{Key: auth.PublicKey{9}, Name: "b", Grants: grants}})
 	}
 	command(&directory.RevokeClient{Key: auth.PublicKey{5}})
 	command(&directory.ChangeOperators{Add: []directory.Operator{{Key: auth.PublicKey{6}}}, Threshold: 1})

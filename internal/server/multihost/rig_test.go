@@ -77,7 +77,7 @@ func rigFounding(groupOne ...int) *directory.Founding {
 	f := &directory.Founding{Operators: []directory.Operator{{Key: keyOf(operatorID)}}, Threshold: 1,
 		Policy: directory.FirstPolicy(protocol.Newest),
 		Groups: []directory.FoundingGroup{{Nodes: []int{0, 1, 2, 3}}, {ID: 1, Nodes: []int{4, 5, 6, 7}, Ranges: directory.Everything()}, {ID: 2, Nodes: []int{8, 9, 10, 11}}}}
-	f.Policy.Put(directory.Client{Key: keyOf(clientID), Rights: directory.FounderRights})
+	f.Policy.Put(directory.Client{Key: keyOf(clientID), Rights: directory.FounderRightsAt(protocol.Newest)})
 	if groupOne != nil {
 		f.Groups[1].Nodes = groupOne
 	}

@@ -62,11 +62,11 @@ func (w *world) found(s setup) {
 	}
 	for i := range cmp.Or(s.clients, founderClients) {
 		w.users = append(w.users, w.newKey())
-		f.Policy.Put(directory.Client{Key: w.users[i].Public(), Rights: directory.Write})
+		f.Policy.Put(directory.Client{Key: w.users[i].Public(), Rights: directory.AdminAt(w.version)})
 	}
 	for i := range s.delegates {
 		w.delegates = append(w.delegates, w.newKey())
-		f.Policy.Put(directory.Client{Key: w.delegates[i].Public(), Rights: directory.Write | directory.Delegate})
+		f.Policy.Put(directory.Client{Key: w.delegates[i].Public(), Rights: directory.AdminAt(w.version) | directory.Delegate})
 	}
 	f.Policy.SetOperators(f.Operators)
 	w.hostile.enrol(&f.Policy)

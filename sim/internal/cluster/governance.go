@@ -117,7 +117,7 @@ func (w *world) changeClients() {
 	w.await("a new client's read", c.idle)
 	c.begin(increment)
 	w.configure("max-request-bytes", "1KiB")
-	w.command(&directory.PutClient{Client: directory.Client{Key: c.key, Rights: directory.Write}})
+	w.command(&directory.PutClient{Client: directory.Client{Key: c.key, Rights: directory.AdminAt(w.truth.dir.Protocol())}})
 	w.await("a new client's write", c.idle)
 	c.do(longRow)
 	c.run(mixed, 20, 20)

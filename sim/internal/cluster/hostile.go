@@ -70,9 +70,9 @@ func (h *hostile) enrol(p *directory.Policy) {
 	if h == nil {
 		return
 	}
-	p.Put(directory.Client{Key: h.writer.Public(), Rights: directory.Write})
+	p.Put(directory.Client{Key: h.writer.Public(), Rights: directory.AdminAt(p.Protocol)})
 	p.Put(directory.Client{Key: h.reader.Public()})
-	p.Put(directory.Client{Key: h.confined.Public(), Rights: directory.Write, Keyspaces: []string{"elsewhere"}})
+	p.Put(directory.Client{Key: h.confined.Public(), Rights: directory.AdminAt(p.Protocol), Keyspaces: []string{"elsewhere"}})
 	for _, s := range h.keys() {
 		h.w.net.endpoints[s.Public()] = hostileLink{h, s.Public()}
 	}

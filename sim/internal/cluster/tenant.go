@@ -88,7 +88,7 @@ func (t *tenant) follow(s setup, habit requestSource, pause func() millis) {
 
 func (t *tenant) enrol(p *directory.Policy) {
 	if t != nil {
-		p.Put(directory.Client{Key: t.signer.Public(), Rights: directory.Write, Keyspaces: []string{tenantPrefix + "*"}})
+		p.Put(directory.Client{Key: t.signer.Public(), Rights: directory.AdminAt(p.Protocol), Keyspaces: []string{tenantPrefix + "*"}})
 		t.w.net.endpoints[t.signer.Public()] = t
 	}
 }

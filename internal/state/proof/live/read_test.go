@@ -234,7 +234,7 @@ func TestProofsObeyAccessRulesAndPolicy(t *testing.T) {
 		}
 	}
 
-	c.command(&directory.PutClient{Client: directory.Client{Key: key, Name: "client", Rights: directory.Write}})
+	c.command(&directory.PutClient{Client: directory.Client{Key: key, Name: "client", Rights: directory.Write | directory.Admin}})
 	testcluster.Until(c.t, "the node denies proofs", func() bool { return c.ask(app, n, good) == control.ProofDenied })
 	testcluster.Until(c.t, "the client explains why", func() bool {
 		_, _, _, err := root.GetVerified(c.ctx, []byte("k"), proofOnly)
