@@ -39,7 +39,7 @@ each key in a proposal of its own. NAME:spare means only the spare key.`,
 	cmd := groupCmd("client", "Manage the keys and rights of applications")
 	cmd.AddCommand(a.clientAddCmd(), a.clientCredentialsCmd(), revoke, a.viewCmd(&cobra.Command{
 		Use: "ls", Short: "List the clients, their rights and their load", Example: "  tagma client ls",
-		Long: "Ls lists the client keys. A key that is confined to keyspaces sees only the load in those.\n\n" + rateHelp,
+		Long: "Ls lists the client keys. A key that is confined to keyspaces sees only itself.\n\n" + rateHelp,
 	}, a.listClients))
 	return cmd
 }
@@ -232,7 +232,9 @@ func (a *app) listClients(ctx context.Context, v clusterView, _ []string) error 
 		list = append(list, clientEntry{namedKey{x.Name, x.Key.String()}, x.Rights.Names(), append([]string{}, x.Keyspaces...), spares[x.Key] != "", rate})
 		text.line("%s\t%s\t%s\t%s\t%s", cmp.Or(spares[x.Key], x.Name), strings.Join(x.Rights.Names(), ","), displayName(cmp.Or(strings.Join(x.Keyspaces, ","), "*")), x.Key, rate.Columns())
 	}
-	if own := v.Policy.Client(v.conn.Key().Public()); own != nil && len(own.Keyspaces) > 0 {
+	if own := v.Policy.Client(v.conn.Key().Public()); v.Redacted {
+		a.notice("this key is confined, and sees only itself; give --dir a key that is not confined to see all")
+	} else if own != nil && own.Confined() {
 		a.notice("LOAD and CALLS count only the keyspaces that this key may use; give --dir a key that is not confined to see all")
 	}
 	a.adviseOnSpares(&text, spares)

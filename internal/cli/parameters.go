@@ -73,6 +73,9 @@ func (a *app) configLsCmd() *cobra.Command {
 			for _, q := range v.Policy.Quotas {
 				settings = append(settings, q.Setting())
 			}
+			if v.Redacted {
+				a.notice("this key is confined, so the settings that name keyspaces are left out; give --dir an operator's directory to see them")
+			}
 			for _, s := range settings {
 				values[s.Name] = s.Value
 				text.line("%s\t%s\t%s", s.Name, cmp.Or(s.Value, "-"), s.Help)

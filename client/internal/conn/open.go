@@ -71,7 +71,7 @@ func newRouter(o Options) (*Router, error) {
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
 		groups: map[uint64]*Members{}, suspects: map[auth.PublicKey]bool{}, keyspaces: map[Binding]*Keyspace{},
 	}
-	r.Signer = o.Key.ForRequests()
+	r.Signer, r.table.Reader = o.Key.ForRequests(), o.Key.Public()
 	r.pool = pool{identity: identity, inbox: r.inbox, stalls: &r.stalls, override: maps.Clone(o.Addresses), event: o.Event, changed: r.linkChanged}
 	r.options.Known, r.options.Addresses, r.options.Coordinators = nil, r.pool.override, r.coordinators
 	r.genesis.Store(o.Genesis)

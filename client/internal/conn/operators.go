@@ -1,7 +1,6 @@
 package conn
 
 import (
-	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/quorum"
@@ -57,12 +56,11 @@ func (r *Router) learnRoute(answer *control.Route) error {
 	if r.publish(); changed {
 		r.cache.saveRoute(answer)
 	}
-	at := slices.IndexFunc(answer.Rows, func(p directory.Proof) bool { return p.Row.Key == directory.PolicyRow })
-	if err != nil || at < 0 {
+	if err != nil || directory.ProvenPolicyNumber(answer.Rows) == 0 {
 		return err
 	}
 	r.operators.version = max(r.operators.version, answer.Certificate.Summary().Directory.Version)
-	r.cache.saveOperators(r.table.Policy(), answer.Certificate, answer.Rows[at])
+	r.cache.saveOperators(r.table.Policy(), answer)
 	return nil
 }
 

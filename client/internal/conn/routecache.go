@@ -78,16 +78,16 @@ func (s *routeCache) load(dir string, t *route.Table) {
 }
 
 // saveOperators records the newest known policy if its operators differ from the recorded
-// ones, and if the verified row is that policy. A write that fails is repeated with the next row.
-func (s *routeCache) saveOperators(newest *directory.Policy, c directory.Certificate, row directory.Proof) {
+// ones, and if the verified answer has that policy. A write that fails is repeated with the next answer.
+func (s *routeCache) saveOperators(newest *directory.Policy, answer *control.Route) {
 	if s.dir == "" || s.policy != nil && s.policy.Threshold == newest.Threshold && slices.Equal(s.policy.Operators, newest.Operators) {
 		return
 	}
-	var sent directory.Policy
-	if codec.Decode(row.Row.Value, &sent) != nil || sent.Number != newest.Number {
+	if directory.ProvenPolicyNumber(answer.Rows) != newest.Number {
 		return
 	}
-	raw := codec.Encode(&control.Route{Certificate: c, Rows: []directory.Proof{row}})
+	rows := slices.DeleteFunc(slices.Clone(answer.Rows), func(p directory.Proof) bool { return !p.IsAboutPolicy() })
+	raw := codec.Encode(&control.Route{Certificate: answer.Certificate, Rows: rows})
 	if files.ReplaceFile(filepath.Join(s.dir, operatorsFile), raw, 0o600) == nil {
 		s.policy = newest
 	}
@@ -121,7 +121,7 @@ func (s *routeCache) saveRoute(r *control.Route) {
 	if s.dir == "" {
 		return
 	}
-	rows := slices.DeleteFunc(slices.Clone(r.Rows), func(p directory.Proof) bool { return p.Row.Key == directory.PolicyRow })
+	rows := slices.DeleteFunc(slices.Clone(r.Rows), func(p directory.Proof) bool { return p.IsAboutPolicy() })
 	s.routes = append(s.routes[max(0, len(s.routes)+1-maxSavedRoutes):], control.Route{Certificate: r.Certificate, Rows: rows})
 	path, raw := filepath.Join(s.dir, routesFile), codec.Encode(&s.routes)
 	s.routesFile.start(&s.writing, func() { _ = files.ReplaceFile(path, raw, 0o600) })

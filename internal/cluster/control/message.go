@@ -135,8 +135,12 @@ type Route struct {
 	Rows        []directory.Proof
 }
 
-// MaxRouteRows bounds Route.Rows.
-const MaxRouteRows = 4
+const (
+	// MaxRouteRows bounds Route.Rows.
+	MaxRouteRows = MaxWholeRouteRows + 1
+	// MaxWholeRouteRows is the bound without the entry of a confined client, and that of builds before protocol.PrivatePolicies.
+	MaxWholeRouteRows = 4
+)
 
 func (*Route) Tag() uint8 { return 5 }
 

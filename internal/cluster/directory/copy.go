@@ -58,6 +58,8 @@ type Copy struct {
 	*Snapshot
 	Epoch       *Epoch // the newest known of group 0
 	Certificate Certificate
+	// Reader is the key for which the copy is kept. Apply accepts redactions only if that is a confined client's.
+	Reader auth.PublicKey
 
 	verifier auth.Verifier
 	rows     map[string]Row
@@ -65,6 +67,9 @@ type Copy struct {
 	tree     Memory
 	owners   ownerIndex
 	policies []*Policy // earlier ones, oldest first; at most keptPolicies
+
+	redacted map[string]bool // the keys under which rows has only a public value; replaced, never changed
+	entries  *entryTree      // of some policy; nil until a confined client has asked
 }
 
 // NewCopy returns version 0: what follows from the genesis and a known epoch of group 0.
@@ -127,10 +132,10 @@ func (c *Copy) Apply(u *Update) error {
 	if err != nil {
 		return err
 	}
-	return c.adopt(stamp, u)
+	return c.adopt(stamp, u, func(s *Snapshot) bool { return s.Suits(c.Reader) })
 }
 
-// Load adopts what Export returned earlier, however many epochs have passed since.
+// Load adopts what Export returned earlier, however many epochs have passed since. The result may be Redacted.
 func (c *Copy) Load(u *Update) error {
 	if c.Epoch = c.Epoch.Follow(u.Closings, c.verifier); u.Certificate.Summary().Directory.Version <= c.Version {
 		return nil
@@ -138,42 +143,50 @@ func (c *Copy) Load(u *Update) error {
 	if _, err := u.Certificate.Verify(c.Epoch.Config, c.verifier); err != nil {
 		return err
 	}
-	return c.adopt(u.Certificate.Summary().Directory, u)
+	return c.adopt(u.Certificate.Summary().Directory, u, func(*Snapshot) bool { return true })
 }
 
-func (c *Copy) adopt(stamp Stamp, u *Update) error {
-	var rows []Row
-	tree, seen := overlay{Memory{}, c.tree}, map[string]bool{}
-	for _, r := range slices.Backward(u.Rows) { // the root covers only the last row of each key
+// newRows returns the last row of each key in an untrusted update, because the root covers no other.
+func (c *Copy) newRows(u *Update) map[string]Row {
+	rows := make(map[string]Row)
+	for _, r := range slices.Backward(u.Rows) {
 		short := r.Key == policyChangeRow
 		if short {
 			r.Key = PolicyRow
 		}
-		if r.Version > c.Version && !seen[r.Key] {
+		if _, seen := rows[r.Key]; r.Version > c.Version && !seen {
 			if short {
 				r = c.expand(r)
 			}
-			seen[r.Key], rows = true, append(rows, r)
+			rows[r.Key] = r
 		}
 	}
-	if hashRows(tree, rows) != stamp.Root {
-		return ErrUnproven
+	return rows
+}
+
+func (c *Copy) adopt(stamp Stamp, u *Update, acceptable func(*Snapshot) bool) error {
+	x, tree := delivery{rows: c.newRows(u)}, overlay{Memory{}, c.tree}
+	if err := x.verify(c, tree, stamp.Root); err != nil {
+		return err
+	}
+	old, readable := c.Snapshot, slices.Concat(x.originals, x.public)
+	next := old.With(stamp.Version, readable)
+	if next.Redacted = len(x.redacted) > 0; !acceptable(next) {
+		return ErrRedacted
 	}
 	if c.Version == 0 {
 		clear(c.rows)
 	}
-	slices.SortFunc(rows, Row.compare)
-	for _, r := range rows {
+	for _, r := range slices.Concat(x.kept, x.public) {
 		c.rows[r.Key] = r
 	}
 	maps.Copy(c.tree, tree.Memory)
-	old := c.Snapshot
-	c.Snapshot, c.Certificate = c.With(stamp.Version, rows), u.Certificate
-	c.owners.note(old, c.Snapshot, rows)
+	c.Snapshot, c.Certificate, c.redacted = next, u.Certificate, x.redacted
+	c.owners.note(old, next, readable)
 	if old.Version > 0 && old.Policy.Number != c.Policy.Number {
 		c.policies = append(slices.Delete(c.policies, 0, len(c.policies)/keptPolicies), old.Policy)
 	}
-	if c.recent = append(c.recent, rows...); len(c.recent) > 2*len(c.rows) {
+	if c.recent = append(c.recent, x.kept...); len(c.recent) > 2*len(c.rows) {
 		c.recent = slices.DeleteFunc(c.recent, c.superseded)
 	}
 	return nil
@@ -191,7 +204,11 @@ func (c *Copy) Since(version, epoch uint64) *Update {
 }
 
 // Page returns the next page for somebody who is behind.
-func (c *Copy) Page(after Cursor) *Update {
+func (c *Copy) Page(after Cursor) *Update { return Excerpt{copy: c, whole: true}.Page(after) }
+
+// Page returns the next page for a reader that is behind.
+func (x Excerpt) Page(after Cursor) *Update {
+	c := x.copy
 	u := &Update{Certificate: c.Certificate}
 	if u.Closings, u.More = c.Epoch.Since(after.Epoch); u.More {
 		return u
@@ -201,7 +218,7 @@ func (c *Copy) Page(after Cursor) *Update {
 		at++
 	}
 	for size := 0; at < len(c.recent) && size < pageBytes; at++ {
-		if r := c.recent[at]; !c.superseded(r) {
+		if r, shown := x.show(c.recent[at]); shown {
 			r = c.shorten(r, after.Policy)
 			u.Rows, size = append(u.Rows, r), size+r.size()
 		}
@@ -216,14 +233,7 @@ func (c *Copy) Page(after Cursor) *Update {
 func (r Row) size() int { return 96 + len(r.Value) }
 
 // Prove returns the proof of one row under the Certificate.
-func (c *Copy) Prove(key string) Proof {
-	p, labels := Proof{Row: c.rows[key]}, treeLabels(key)
-	p.Row.Key = key
-	for level := range p.Nodes {
-		p.Nodes[level], _ = c.tree.Get(treeKey(labels[:level]))
-	}
-	return p
-}
+func (c *Copy) Prove(key string) Proof { return prove(c.tree, key, c.rows[key]) }
 
 // Download collects the pages of an update from one source. The zero value starts one.
 type Download struct {
@@ -238,7 +248,7 @@ func (d *Download) Cursor(c *Copy) Cursor {
 		last := d.rows[len(d.rows)-1]
 		x.Version, x.Key = last.Version, last.Key
 	}
-	if c.Version > 0 && protocol.Has(c.Protocol(), protocol.PolicyChanges) {
+	if c.Version > 0 && !c.Redacted && protocol.Has(c.Protocol(), protocol.PolicyChanges) {
 		x.Policy = c.Policy.Number
 	}
 	return x

@@ -117,6 +117,7 @@ func (d *Directory) Commit() (stamp Stamp, rows []Row) {
 		codec.MustDecode(raw, &stamp)
 	}
 	d.recordHistory(stamp.Version == 0)
+	d.updateRedactions(stamp.Version + 1)
 	for _, key := range slices.Sorted(maps.Keys(d.changed)) {
 		old, row := storedRow(d.store, key), Row{key, stamp.Version + 1, d.changed[key]}
 		if bytes.Equal(old.Value, row.Value) {

@@ -124,9 +124,6 @@ func (c *Copy) ProvePolicy(have uint64) Proof {
 	return p
 }
 
-// ProveProtocol returns the proof of the row that names the protocol version.
-func (c *Copy) ProveProtocol() Proof { return c.Prove(policyTailRow) }
-
 // ExpandPolicy undoes ProvePolicy in untrusted proofs, which must be verified afterwards. It
 // leaves out a change that does not fit the reader's policy, which may be nil or have become newer.
 // encoded is the PolicyRow of that policy, or nil.

@@ -14,6 +14,9 @@ import (
 // Snapshot is one version of the directory, decoded. It is immutable and safe to share.
 type Snapshot struct {
 	Version uint64 // 0: derived from the genesis, and not certified
+	// Redacted says that it is what a confined client may read. The policy then has at most that client, and nothing names a keyspace of another.
+	Redacted bool
+
 	Head    *Head
 	Policy  *Policy
 	Nodes   []*Node  // by ID

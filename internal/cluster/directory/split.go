@@ -122,6 +122,9 @@ func (t *Task) String() string {
 		return "working on a restore that is " + x.Phase.String()
 	}
 	s, ok := t.Split()
+	if len(t.Keyspace) == 0 { // the directory is redacted
+		return "changing a keyspace"
+	}
 	if !ok {
 		return fmt.Sprintf("changing keyspace %q", t.Keyspace)
 	}

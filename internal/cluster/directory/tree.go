@@ -110,12 +110,14 @@ func findEntry(node, label []byte) (at, end int) {
 // leaf is a row on its way into the tree.
 type leaf struct{ key, row wire.Digest }
 
-// hashRows puts rows with distinct keys into the tree and returns the new root. It
-// rewrites each node once, so the cost is linear even if all rows share a bucket.
-func hashRows(s Store, rows []Row) wire.Digest {
-	leaves := make([]leaf, len(rows))
+func (r *Row) leaf() leaf { return leaf{sha256.Sum256([]byte(r.Key)), sha256.Sum256(codec.Encode(r))} }
+
+// hashRows puts rows with distinct keys into the tree, with the leaves of withheld ones, and returns the new
+// root. It rewrites each node once, so the cost is linear even if all rows share a bucket.
+func hashRows(s Store, rows []Row, withheld ...leaf) wire.Digest {
+	leaves := append(make([]leaf, 0, len(rows)+len(withheld)), withheld...)
 	for i := range rows {
-		leaves[i] = leaf{sha256.Sum256([]byte(rows[i].Key)), sha256.Sum256(codec.Encode(&rows[i]))}
+		leaves = append(leaves, rows[i].leaf())
 	}
 	slices.SortFunc(leaves, func(a, b leaf) int { return bytes.Compare(a.key[:], b.key[:]) })
 	return hashNode(s, treeKey(nil), leaves)
@@ -157,6 +159,16 @@ func (p *Proof) Code(c *codec.Coder) {
 	for i := range p.Nodes {
 		c.Bytes(&p.Nodes[i], 1<<20)
 	}
+}
+
+// prove returns the proof of a key's row, which is zero if the tree has none.
+func prove(tree Store, key string, r Row) Proof {
+	p, labels := Proof{Row: r}, treeLabels(key)
+	p.Row.Key = key
+	for level := range p.Nodes {
+		p.Nodes[level], _ = tree.Get(treeKey(labels[:level]))
+	}
+	return p
 }
 
 // Verify reports whether the proof holds under a certified root.

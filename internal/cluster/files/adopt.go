@@ -39,7 +39,7 @@ func CheckAdoption(genesis, dir string) (a *Adoption, err error) {
 	if listed.Role != directory.Unknown && listed.describe() != a.Part.describe() {
 		return nil, advice.Refuse("do not use this genesis; have it assembled again", "the genesis lists this key as %s, but its part says %s", listed.describe(), a.Part.describe())
 	}
-	if a.known, err = ReadDirectory(filepath.Dir(genesis), a.Genesis); err != nil {
+	if a.known, err = ReadClientDirectory(filepath.Dir(genesis), a.Genesis); err != nil {
 		return nil, err
 	}
 	a.Listed = a.known.Key(a.Part.Key).Role == a.Part.Role
@@ -70,7 +70,7 @@ func (a *Adoption) checkDir() error {
 // Install writes the genesis, and the later history if the directory has less of it. A new
 // node gets its genesis from node.Adopt, which may still refuse the directory.
 func (a *Adoption) Install() error {
-	have, err := ReadDirectory(a.dir, a.Genesis)
+	have, err := ReadClientDirectory(a.dir, a.Genesis)
 	if err != nil {
 		return err
 	}
@@ -78,8 +78,12 @@ func (a *Adoption) Install() error {
 	if len(a.known.Epoch.Chain) > len(have.Epoch.Chain) && notNode != nil {
 		err = WriteEpochs(a.dir, a.known.Epoch.Chain)
 	}
-	if err == nil && a.known.Version > have.Version {
-		err = WriteDirectory(a.dir, a.known.Export())
+	export, isClient := a.known.Export(), a.Part.Role == directory.ClientKey
+	if isClient {
+		export = a.known.For(a.Part.Key).Export()
+	}
+	if usable := isClient || !a.known.Redacted; err == nil && usable && a.known.Version > have.Version {
+		err = WriteDirectory(a.dir, export)
 	}
 	if err != nil || a.Part.Role == directory.NodeKey && notNode != nil {
 		return err

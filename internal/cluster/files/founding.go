@@ -153,8 +153,17 @@ func numbered(name string, i int) string {
 const DirectoryFile = "directory"
 
 // ReadDirectory returns the newest directory that dir records. A missing or damaged
-// file gives version 0; the rest can be fetched from the cluster.
+// file gives version 0, and so does a redacted one; the rest can be fetched from the cluster.
 func ReadDirectory(dir string, g *Genesis) (*directory.Copy, error) {
+	known, err := ReadClientDirectory(dir, g)
+	if err == nil && known.Redacted {
+		return FirstDirectory(g, known.Epoch.Chain)
+	}
+	return known, err
+}
+
+// ReadClientDirectory is ReadDirectory for a reader that can do with what a confined client has recorded.
+func ReadClientDirectory(dir string, g *Genesis) (*directory.Copy, error) {
 	c, err := g.checked(g.Encode())
 	if err != nil {
 		return nil, err

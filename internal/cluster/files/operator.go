@@ -37,7 +37,12 @@ func PreferOperator(operator, client string) bool {
 			return false
 		}
 	} else if known.Version > own.Version || len(known.Epoch.Chain) > len(own.Epoch.Chain) {
-		if own.Load(known.Export()) != nil || own.Version > 0 && WriteDirectory(operator, own.Export()) != nil || WriteEpochs(operator, own.Epoch.Chain) != nil {
+		if known.Redacted { // it would replace the operator's record of the clients
+			own.Epoch = own.Epoch.After(0, known.Epoch.Chain)
+		} else if own.Load(known.Export()) != nil {
+			return false
+		}
+		if own.Version > 0 && WriteDirectory(operator, own.Export()) != nil || WriteEpochs(operator, own.Epoch.Chain) != nil {
 			return false
 		}
 	}

@@ -36,7 +36,7 @@ func ReadRecords(restored wire.Digest, operator string, nodes ...string) (all Re
 		if err != nil && i < len(trusted) {
 			return nil, advice.Refuse("copy its files back, use another operator's directory, or give that record up by deleting "+filepath.Join(place, DirectoryFile),
 				"the record of revoked keys in %s is unreadable, so they could return: %w", place, err)
-		} else if err != nil || known == nil {
+		} else if err != nil || known == nil || known.Redacted {
 			continue
 		}
 		id := g.ID()

@@ -49,12 +49,14 @@ type knownNode struct {
 type Table struct {
 	// Floor is the oldest directory version whose routes may be used.
 	Floor uint64
+	// Reader is the client's key. A confined one accepts a redacted policy only with its own entry.
+	Reader auth.PublicKey
 
 	verifier     auth.Verifier
 	groups       map[uint64]*Group // certified groups only
 	nodes        map[int]knownNode // certified nodes only
 	policy       *directory.Policy
-	certified    *directory.Policy // the newest that a certificate has proven, or nil
+	certified    *directory.Policy // the newest whole one that a certificate has proven, or nil
 	certifiedRow []byte            // its row, if that is how it came
 	verified     directory.Stamp   // the last, whose signatures need no second check
 	generation   uint64
@@ -87,7 +89,7 @@ func (t *Table) Generation() uint64 { return t.generation }
 // Group returns a group, or nil. Group 0 is always known.
 func (t *Table) Group(id uint64) *Group { return t.groups[id] }
 
-// Policy returns the newest known policy.
+// Policy returns the newest known policy. For a confined Reader, it lists no other client.
 func (t *Table) Policy() *directory.Policy { return t.policy }
 
 // Node returns a node if it is known.
@@ -107,7 +109,7 @@ func (t *Table) Nodes() (nodes []Node) {
 // Adopt adds a directory and an epoch of group 0 that the caller has verified.
 func (t *Table) Adopt(s *directory.Snapshot, root *directory.Epoch) {
 	t.advance(t.groups[0], root)
-	t.learnPolicy(s.Policy, s.Version > 0)
+	t.learnPolicy(s.Policy, s.Version > 0 && !s.Redacted)
 	for _, n := range s.Nodes {
 		if n != nil && n.State != directory.Removed {
 			t.learnNode(Node{n.ID, n.Node}, s.Version)
@@ -157,13 +159,17 @@ func (t *Table) Load(r *control.Route) error {
 }
 
 func (t *Table) learnRows(stamp directory.Stamp, proofs []directory.Proof) (changed bool, err error) {
-	if slices.ContainsFunc(proofs, func(p directory.Proof) bool { return !p.Verify(stamp.Root) }) {
-		return false, directory.ErrUnproven
+	rows, err := directory.OpenProofs(proofs, stamp.Root, t.Reader)
+	if err != nil {
+		return false, err
 	}
-	for _, p := range proofs {
+	for _, r := range rows {
 		policy, group, node := new(directory.Policy), new(directory.Group), new(directory.Node)
-		switch key, value := p.Row.Key, p.Row.Value; {
-		case value == nil:
+		switch key, value := r.Key, r.Value; {
+		case key == directory.PolicyRow && r.Redacted:
+			if codec.Decode(value, policy) == nil {
+				t.learnPolicy(policy, false)
+			}
 		case key == directory.PolicyRow:
 			if !t.hasCertified(value) && codec.Decode(value, policy) == nil {
 				t.learnPolicy(policy, true)
@@ -184,7 +190,9 @@ func (t *Table) hasCertified(policy []byte) bool {
 }
 
 func (t *Table) learnPolicy(p *directory.Policy, certified bool) {
-	if p.Number > t.policy.Number {
+	// The file that many confined clients share has the entry of none.
+	addsOwnEntry := p.Number == t.policy.Number && t.policy.Client(t.Reader) == nil && p.Client(t.Reader) != nil
+	if p.Number > t.policy.Number || addsOwnEntry {
 		t.policy = p
 	}
 	if certified && (t.certified == nil || p.Number > t.certified.Number) {

@@ -190,9 +190,9 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 	}
 	switch m := p.Body.(type) {
 	case *control.GetDirectory:
-		return &control.DirectoryPage{Update: *n.dir.Page(m.Cursor)}
+		return &control.DirectoryPage{Update: *n.dir.For(from).Page(m.Cursor)}
 	case *control.GetRoute:
-		return n.route(m)
+		return n.route(n.dir.For(from), m)
 	case *control.GetVitals:
 		return ownAccount(n.o.Vitals)
 	case *control.GetLatency:
@@ -214,7 +214,11 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 	case *control.GetSources:
 		return n.sources.Report(n.clock.wall, n.dir.Head.IsOperator(from), n.dir.Policy.Client(from))
 	case *control.GetRebuild:
-		return n.rebuilder.describeRebuild(p.Group)
+		report := n.rebuilder.describeRebuild(p.Group)
+		if report.Problem != "" && !n.dir.ShowsNamesTo(from) { // an error may name any keyspace
+			report.Problem = "only a key that is not confined to keyspaces can see the cause"
+		}
+		return report
 	case *control.GetKeyspaces:
 		return listKeyspaces(r, from, m)
 	case *control.GetLocks:
@@ -261,23 +265,23 @@ func ownAccount[M control.Message](report func() M) control.Message {
 	return report()
 }
 
-func (n *Node) route(m *control.GetRoute) *control.Route {
+func (n *Node) route(rows directory.Excerpt, m *control.GetRoute) *control.Route {
 	closings, more := n.dir.Epoch.Since(m.Epoch)
 	route := &control.Route{Closings: closings, Certificate: n.dir.Certificate}
 	if more || n.dir.Version == 0 {
 		return route
 	}
 	owner := n.dir.Owner(m.Keyspace)
-	route.Rows = append(route.Rows, n.dir.ProvePolicy(m.Policy), n.dir.Prove(directory.GroupRow(owner.ID)))
+	route.Rows = append(rows.ProvePolicy(m.Policy), rows.Prove(directory.GroupRow(owner.ID)))
 	if move := owner.Orders.Move; move.Target != owner.ID && move.Ranges.Has(directory.Position(m.Keyspace)) && !bytes.Equal(m.Keyspace, pbft.ClusterKeyspace) {
-		route.Rows = append(route.Rows, n.dir.Prove(directory.GroupRow(move.Target)))
+		route.Rows = append(route.Rows, rows.Prove(directory.GroupRow(move.Target)))
 	}
 	if self := n.dir.NodeOf(n.key); self != nil {
-		route.Rows = append(route.Rows, n.dir.Prove(directory.NodeRow(self.ID)))
+		route.Rows = append(route.Rows, rows.Prove(directory.NodeRow(self.ID)))
 	}
 	// A client whose files predate the upgrade would otherwise never know that it may name its policy.
-	if n.genesisPredatesPolicyNumbers() && m.Policy == 0 && len(route.Rows) < control.MaxRouteRows {
-		route.Rows = append(route.Rows, n.dir.ProveProtocol())
+	if n.genesisPredatesPolicyNumbers() && m.Policy == 0 && len(route.Rows) < control.MaxWholeRouteRows {
+		route.Rows = append(route.Rows, rows.ProveProtocol())
 	}
 	return route
 }

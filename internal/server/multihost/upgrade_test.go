@@ -51,7 +51,7 @@ func TestClientFromBeforeAnUpgradeLearnsToNameItsPolicy(t *testing.T) {
 	table := routing.NewTable(r.genesis(), auth.Ed25519{})
 	lookUp := func() (rows int, next *control.GetRoute) {
 		path := table.Path([]byte("a"))
-		answer := r.route(path.Request())
+		answer := r.route(r.dir.For(r.key), path.Request())
 		_, err := table.Learn(answer)
 		r.must(err)
 		return len(answer.Rows), path.Request()

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -51,7 +52,7 @@ func Open(o client.Options) (*Conn, error) {
 	}
 	c := &Conn{root: root, plane: root.ControlPlane(), timeout: cmp.Or(max(o.Timeout, 0), client.DefaultTimeout), policies: map[uint64]uint64{}}
 	if dir, missing := files.FindClient(o.Dir); o.Dir != "" && missing == nil {
-		c.copy, err = files.ReadDirectory(dir, root.Genesis())
+		c.copy, err = files.ReadClientDirectory(dir, root.Genesis())
 	} else {
 		c.copy, err = files.FirstDirectory(root.Genesis(), o.Epochs)
 	}
@@ -63,6 +64,7 @@ func Open(o client.Options) (*Conn, error) {
 		root.Close()
 		return nil, err
 	}
+	c.copy.Reader = c.key.Public()
 	c.share()
 	return c, nil
 }
@@ -93,7 +95,7 @@ func (c *Conn) share() *directory.Snapshot {
 	defer c.mu.Unlock()
 	if c.root.Config().Cluster != c.copy.Epoch.Config.Cluster { // the client has followed a restore or a recovery
 		if first, err := files.FirstDirectory(c.root.Genesis(), nil); err == nil { // it has accepted that genesis
-			c.copy = first
+			c.copy, first.Reader = first, c.key.Public()
 		}
 	}
 	c.copy.Epoch = c.copy.Epoch.After(0, c.root.ControlPlane().Closings())
@@ -117,11 +119,12 @@ func (c *Conn) Directory(ctx context.Context) (*directory.Snapshot, error) {
 	if err != nil {
 		return nil, cmp.Or(Interrupted(ctx), err)
 	}
+	suffices := func(s *directory.Snapshot) bool { return s.Version >= current.Version && s.Suits(c.key.Public()) }
 	for s := c.share(); ; {
-		if s.Version < current.Version {
+		if !suffices(s) {
 			s, _ = c.fetch(ctx, current.Version)
 		}
-		if s.Version >= current.Version {
+		if suffices(s) {
 			return s, nil
 		}
 		if !async.Sleep(ctx, pollInterval) {
@@ -158,26 +161,53 @@ func (c *Conn) fetch(ctx context.Context, wanted uint64) (s *directory.Snapshot,
 	return c.share(), answers
 }
 
+// download updates the copy from one node. A redacted copy that no longer suits the key lacks old rows, so it is replaced.
 func (c *Conn) download(ctx context.Context, n route.Node) (version uint64, ok bool) {
+	c.mu.Lock()
+	old, known, redacted := c.copy, c.copy.Epoch.Chain, c.copy.Redacted
+	suits := old.Suits(old.Reader)
+	c.mu.Unlock()
+	if suits {
+		if version, err := c.downloadInto(ctx, old, n); !redacted || !errors.Is(err, directory.ErrRedacted) {
+			return version, err == nil
+		}
+	}
+	fresh, err := files.FirstDirectory(c.Genesis(), known)
+	if err != nil {
+		return 0, false
+	}
+	fresh.Reader = c.key.Public()
+	if version, err = c.downloadInto(ctx, fresh, n); err != nil {
+		return 0, false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if sameCluster := fresh.Epoch.Config.Cluster == c.copy.Epoch.Config.Cluster; sameCluster && version >= c.copy.Version {
+		c.copy = fresh
+	}
+	return version, true
+}
+
+func (c *Conn) downloadInto(ctx context.Context, target *directory.Copy, n route.Node) (version uint64, _ error) {
 	var d directory.Download
 	for more := true; more; {
 		c.mu.Lock()
-		cursor := d.Cursor(c.copy)
+		cursor := d.Cursor(target)
 		c.mu.Unlock()
 		answer, err := c.Ask(ctx, n, 0, &control.GetDirectory{Cursor: cursor})
 		page, ok := answer.(*control.DirectoryPage)
 		if err != nil || !ok {
-			return 0, false
+			return 0, cmp.Or(err, directory.ErrUnproven)
 		}
 		c.mu.Lock()
-		more, err = d.Take(c.copy, &page.Update)
-		version = c.copy.Version
+		more, err = d.Take(target, &page.Update)
+		version = target.Version
 		c.mu.Unlock()
 		if err != nil {
-			return 0, false
+			return 0, err
 		}
 	}
-	return version, true
+	return version, nil
 }
 
 // askAll runs ask for all nodes at once and counts its successes. After enough of them

@@ -133,10 +133,12 @@ func (k Keys) Connect(o client.Options, use func(*Conn) error) error {
 	return err
 }
 
-// Remember is SaveHistory for a directory that may be read-only, that of another cluster, or
+// Remember is SaveHistoryFor the key of a directory that may be read-only, that of another cluster, or
 // that of a node, which keeps its own history.
 func (c *Conn) Remember(dir string) {
 	if g, err := files.ReadGenesis(filepath.Join(dir, files.GenesisFile)); err == nil && g.ID() == c.Genesis().ID() && !files.Exists(dir, files.FormatFile) {
-		_ = c.SaveHistory(dir)
+		if key, err := files.OpenKey(dir); err == nil {
+			_ = c.SaveHistoryFor(dir, key.Public())
+		}
 	}
 }

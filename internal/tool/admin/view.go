@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
@@ -72,16 +73,23 @@ func (c *Conn) confirmTimeout(reachesQuorum bool) time.Duration {
 
 // SaveHistory records in the directory of an identity how the cluster has changed since
 // its genesis, so that the identity finds the nodes when the first ones are gone.
-func (c *Conn) SaveHistory(dir string) error {
-	have, err := files.ReadDirectory(dir, c.Genesis())
+func (c *Conn) SaveHistory(dir string) error { return c.SaveHistoryFor(dir, c.key.Public()) }
+
+// SaveHistoryFor is SaveHistory with no more of the cluster's directory than a key may read. An unknown
+// key gets what all confined clients may.
+func (c *Conn) SaveHistoryFor(dir string, reader auth.PublicKey) error {
+	have, err := files.ReadClientDirectory(dir, c.Genesis())
 	if err != nil {
 		return err
 	}
-	s, export := c.share(), c.Export()
+	c.share()
+	c.mu.Lock()
+	s, export := c.copy.Snapshot, c.copy.For(reader).Export()
+	c.mu.Unlock()
 	if len(export.Closings.List) > len(have.Epoch.Chain) {
 		err = files.WriteEpochs(dir, export.Closings.List)
 	}
-	if err == nil && s.Version > have.Version {
+	if completes := s.Version == have.Version && !have.Suits(reader); err == nil && (s.Version > have.Version || completes) {
 		err = files.WriteDirectory(dir, export)
 	}
 	return err

@@ -18,6 +18,8 @@ type Security struct {
 	EndlessLogins   bool     `json:"endless_logins"`              // login-ttl is not set
 	LegacyLogins    bool     `json:"legacy_logins"`               // are accepted
 
+	Partial bool `json:"partial,omitempty"` // the key is confined, and sees neither other clients nor shared quotas
+
 	Audits map[int]control.Audit `json:"audits,omitempty"` // by the nodes that have answered
 
 	OpenTables []OpenTables `json:"open_tables,omitempty"` // by keyspace
@@ -26,6 +28,7 @@ type Security struct {
 func securityOf(src Source, audits map[int]control.Audit) Security {
 	s := src.Directory
 	x := Security{Operators: len(s.Head.Operators), Threshold: s.Head.Threshold, OperatorKeyFile: src.OperatorKeyFile, Audits: audits,
+		Partial:       s.Redacted,
 		EndlessLogins: s.Policy.Logins.TTLMillis == 0,
 		LegacyLogins:  !s.Policy.Logins.SingleUseOnly}
 	for _, c := range s.Policy.Clients {
@@ -42,6 +45,9 @@ func (e *examination) security() string {
 	e.openTables()
 	if e.Demo {
 		return "the production checklist does not apply to a demo cluster"
+	}
+	if x.Partial {
+		e.found(Note, "tagma doctor --dir OPERATOR_DIR", "this key is confined to keyspaces, so other client keys and shared quotas were not checked")
 	}
 	if x.Threshold == 1 && x.Operators > 0 {
 		e.found(Note, e.command("operator add PART --threshold K"), "a single operator key can change everything")

@@ -55,6 +55,8 @@ type Change struct {
 	conn    *admin.Conn
 	// create makes local directories for new keys, once the command has passed its checks.
 	create []func(context.Context) error
+	// confines says that the new client keys are confined to keyspaces.
+	confines bool
 }
 
 // The values of Report.State.
@@ -83,7 +85,9 @@ type Report struct {
 // Begin reads the current directory.
 func Begin(ctx context.Context, conn *admin.Conn, o Options) (_ *Change, err error) {
 	c := &Change{Report: Report{Format: 1}, options: o, conn: conn}
-	c.Before, err = conn.Directory(ctx)
+	if c.Before, err = conn.Directory(ctx); err == nil && c.Before.Redacted {
+		err = advice.Refuse("name an operator's directory with --dir", "a client key that is confined to keyspaces cannot check a change of the cluster")
+	}
 	return c, err
 }
 

@@ -18,6 +18,7 @@ import (
 // PutClients returns the command that gives the keys of some parts the rights and keyspaces of x.
 // With an empty name, a known client keeps its own. One key needs no new protocol version.
 func (c *Change) PutClients(parts []*files.Part, name string, x directory.Client) directory.Command {
+	c.confines = x.Confined()
 	many := &directory.PutClients{Rights: x.Rights, Keyspaces: x.Keyspaces, Grants: x.Grants}
 	for _, part := range parts {
 		if known := c.Before.Policy.Client(part.Key); known != nil {
@@ -68,10 +69,18 @@ func (c *Change) newClients(dirs ...founding.ClientDir) (parts []*files.Part, _ 
 		parts, c.create = append(parts, part), append(c.create, func(context.Context) error {
 			return founding.CreateIdentity(dir.Path, func() ([]byte, error) {
 				return text, errors.Join(files.WriteKey(filepath.Join(dir.Path, files.KeyFile), key), siblings.Fill(dir.Path, func() error {
-					return errors.Join(files.WriteFile(filepath.Join(dir.Path, files.GenesisFile), c.conn.Genesis().Encode(), 0o644), c.conn.SaveHistory(dir.Path))
+					return errors.Join(files.WriteFile(filepath.Join(dir.Path, files.GenesisFile), c.conn.Genesis().Encode(), 0o644), c.saveHistory(dir.Path))
 				}))
 			})
 		})
 	}
 	return parts, nil
+}
+
+// saveHistory gives the directory of a new client no more than its key may read.
+func (c *Change) saveHistory(dir string) error {
+	if c.confines {
+		return c.conn.SaveHistoryFor(dir, auth.PublicKey{})
+	}
+	return c.conn.SaveHistory(dir)
 }

@@ -70,7 +70,9 @@ func (v Reviewer) Review(ctx context.Context, p *directory.Proposal, dir string)
 	case current:
 		r.Standing = Current
 	}
-	if r.FaultTolerance, err = impactOf(ctx, s, p.Command); err != nil {
+	if s.Redacted {
+		r.FaultTolerance.Warnings = []string{"The effect on fault tolerance is unknown to a confined client key; name an operator's directory with --dir."}
+	} else if r.FaultTolerance, err = impactOf(ctx, s, p.Command); err != nil {
 		r.FaultTolerance.Warnings = []string{"The effect on fault tolerance is unknown, because the command would be refused: " + health.OneLine(err.Error())}
 	}
 	if doubt != "" {

@@ -69,6 +69,7 @@ type operation struct {
 func (w *world) newClient(k *keyspace, s auth.Signer) *client {
 	c := &client{w: w, key: s.Public(), signer: s, space: k, session: w.newSession(), open: map[uint64]*operation{}}
 	c.table = route.NewTable(directory.NewCopy(w.founding, w.first, idealsig.Verifier{}), idealsig.Verifier{})
+	c.table.Reader = c.key
 	c.path = c.table.Path(k.name)
 	c.core = session.NewClient(c.path.Group().Config, session.ClientDefaults(), s, k.name, c.session)
 	if !w.oldTools || len(w.clients)%2 == 0 { // the others ask for final replies only
