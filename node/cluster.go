@@ -22,6 +22,8 @@ var ErrInvalidGenesis = datadir.ErrInvalidGenesis
 // in g, and creates dir with the directories node-0, node-1, …, client, client-1, …
 // and operator. It creates all of dir or nothing; dir must be absent or empty.
 // Further entries of g.Operators that are empty get keys too, in operator-1, ….
+//
+// A client may write, administer and get proofs, unless g.Identities has other rights under the name of its directory.
 func CreateCluster(dir string, g *client.Genesis) (err error) {
 	var names []string
 	var public []*string
@@ -29,11 +31,7 @@ func CreateCluster(dir string, g *client.Genesis) (err error) {
 		names, public = append(names, "node-"+strconv.Itoa(i)), append(public, &g.Nodes[i].Key)
 	}
 	for i := range g.Clients {
-		name := "client"
-		if i > 0 {
-			name += "-" + strconv.Itoa(i)
-		}
-		names, public = append(names, name), append(public, &g.Clients[i])
+		names, public = append(names, files.ClientDirName(i)), append(public, &g.Clients[i])
 	}
 	if len(g.Operators) > 0 {
 		names, public = append(names, "operator"), append(public, &g.Operators[0])
@@ -49,6 +47,10 @@ func CreateCluster(dir string, g *client.Genesis) (err error) {
 			return err
 		}
 		*public[i] = auth.NewSigner(keys[i]).Public().String()
+		if x, ok := g.Identities[names[i]]; ok {
+			delete(g.Identities, names[i])
+			g.Identities[*public[i]] = x
+		}
 	}
 	if _, err := g.Config(); err != nil {
 		return datadir.InvalidGenesis(err)

@@ -16,8 +16,10 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/machine"
 )
 
 func (a *app) clientCmd() *cobra.Command {
@@ -46,15 +48,16 @@ each key in a proposal of its own. NAME:spare means only the spare key.`,
 
 // clientFlags are those of client add.
 type clientFlags struct {
-	name, out         string
-	rights, keyspaces []string
-	readOnly          bool
-	count             int
-	many              bool // --count was given
+	rightsFlags
+	name, out string
+	count     int
+	many      bool // --count was given
 }
 
 func (a *app) clientAddCmd() *cobra.Command {
 	var o clientFlags
+	_, enforces := a.machine.(machine.GrantEnforcer)
+	o.wholeKeyspaces = a.machine != nil && !enforces
 	cmd := a.changeCmd(&cobra.Command{
 		Use:   "add (PART... | --out DIR [--count N])",
 		Short: "Add clients, or replace their rights",
@@ -66,14 +69,13 @@ public files through hard links, so give another user a copy and not the origina
 All keys of one command get the same rights under one signature, or none is added.
 tagma events and the audit log abbreviate a long list of keys, so keep the output if you
 need that list. For a key that is registered already, the new rights replace the old ones,
-and it gains only what --rights and --keyspaces name. PART may then be the whole KEY that
+and it gains only what the flags name. PART may then be the whole KEY that
 tagma client ls shows.
 
-Every client may read. The other rights are write, proofs (verified reads), backup
-(fetch all data) and delegate (vouch for user names, or be privileged in a service
-of your own). The default is write, plus proofs for a client that is not confined
-to keyspaces.`,
+` + rightsHelp,
 		Example: `  tagma client add billing.txt --keyspaces 'billing,billing/*'
+  tagma client add ash.txt --grant registry=read --grant registry:ash/=create
+  tagma client add --out kubernetes --keyspaces k8s --rights admin
   tagma client add --out reports --read-only
   tagma client add --out hosts --count 1000 --keyspaces config
   tagma client add KEY --read-only --keyspaces none    # block a client for a while
@@ -87,14 +89,11 @@ to keyspaces.`,
 	f.IntVar(&o.count, "count", 0, "with --out, the `number` of clients to create in that directory")
 	f.Bool("force", false, "")
 	f.Lookup("force").Hidden = true
-	f.StringSliceVar(&o.rights, "rights", nil, "comma-separated `rights`")
-	f.StringSliceVar(&o.keyspaces, "keyspaces", nil, "confine the client to these comma-separated `names`; a final * matches any suffix")
-	f.BoolVar(&o.readOnly, "read-only", false, "withhold the write right")
+	o.register(cmd)
 	return cmd
 }
 
-func (o *clientFlags) command(c *governance.Change, paths []string) (_ directory.Command, err error) {
-	x := directory.Client{Rights: directory.FounderRights, Keyspaces: o.keyspaces}
+func (o *clientFlags) command(c *governance.Change, paths []string) (directory.Command, error) {
 	switch {
 	case (len(paths) == 0) == (o.out == ""):
 		return nil, usage("give one of them", "exactly one of a public part and --out is required")
@@ -102,19 +101,10 @@ func (o *clientFlags) command(c *governance.Change, paths []string) (_ directory
 		return nil, usage("add --out, or leave it out", "--count does not apply to public parts")
 	case len(paths) > 1 && o.name != "":
 		return nil, usage("leave it out; each part has its own name", "--name cannot name %d clients", len(paths))
-	case o.keyspaces != nil && (len(o.keyspaces) == 0 || slices.Contains(o.keyspaces, "")):
-		return nil, usage("name the keyspaces, or give '*' to allow all", "--keyspaces has an empty name")
-	case slices.ContainsFunc(o.keyspaces, func(name string) bool { return name != strings.TrimSpace(name) }):
-		return nil, usage("separate the names with commas alone", "--keyspaces has a name that begins or ends with a space: %q", o.keyspaces)
-	case o.rights != nil:
-		if x.Rights, err = directory.ParseRights(o.rights); err != nil {
-			return nil, usage("see `tagma client add --help`", "%v", err)
-		}
-	case o.keyspaces != nil:
-		x.Rights = directory.Write
 	}
-	if o.readOnly {
-		x.Rights &^= directory.Write
+	x, err := o.client(c.Before.Protocol())
+	if err != nil {
+		return nil, err
 	}
 	parts, err := o.parts(c, paths)
 	if err != nil {
@@ -125,30 +115,13 @@ func (o *clientFlags) command(c *governance.Change, paths []string) (_ directory
 			return nil, err
 		}
 	}
-	if slices.Equal(x.Keyspaces, []string{"*"}) {
-		x.Keyspaces = nil
+	if x.Has(directory.Write) && !protocol.Has(c.Before.Protocol(), protocol.Grants) {
+		c.Note("write includes admin until `tagma upgrade`, which gives admin to every key that may write")
 	}
 	if o.many {
 		return c.PutClients(parts, "", x), nil
 	}
 	return c.PutClients(parts, o.name, x), nil
-}
-
-// refuseImpliedGain keeps the default of an omitted flag from giving a registered key more than it has.
-// With --read-only alone, for example, a confined key would read every keyspace.
-func (o *clientFlags) refuseImpliedGain(known *directory.Client, rights directory.Rights) error {
-	if known == nil {
-		return nil
-	}
-	if o.keyspaces == nil && len(known.Keyspaces) > 0 {
-		return advice.Refuse("add --keyspaces "+shell.Word(strings.Join(known.Keyspaces, ","))+" to keep that, or --keyspaces '*' to allow all",
-			"client %q is confined to keyspaces, and would lose that limit", known.Name)
-	}
-	if gained := rights &^ known.Rights; o.rights == nil && gained != 0 {
-		return advice.Refuse("name all its new rights with --rights; it now has "+strings.Join(known.Rights.Names(), ","),
-			"client %q would gain the default rights %s", known.Name, strings.Join(gained.Names()[1:], ","))
-	}
-	return nil
 }
 
 // parts reads the public parts, or makes those of new keys.
@@ -185,9 +158,10 @@ func clientPart(policy *directory.Policy, path string) (*files.Part, error) {
 
 type clientEntry struct {
 	namedKey
-	Rights    []string `json:"rights"`
-	Keyspaces []string `json:"keyspaces"`       // empty: all
-	Spare     bool     `json:"spare,omitempty"` // see governance.Spares
+	Rights    []string `json:"rights"`           // with grants, the highest that any gives
+	Keyspaces []string `json:"keyspaces"`        // empty: all
+	Grants    []string `json:"grants,omitempty"` // each KEYSPACE[:PREFIX]=RIGHT
+	Spare     bool     `json:"spare,omitempty"`  // see governance.Spares
 	health.Rate
 }
 
@@ -229,8 +203,9 @@ func (a *app) listClients(ctx context.Context, v clusterView, _ []string) error 
 		if !sources().Known() {
 			rate = health.UnknownRate
 		}
-		list = append(list, clientEntry{namedKey{x.Name, x.Key.String()}, x.Rights.Names(), append([]string{}, x.Keyspaces...), spares[x.Key] != "", rate})
-		text.line("%s\t%s\t%s\t%s\t%s", cmp.Or(spares[x.Key], x.Name), strings.Join(x.Rights.Names(), ","), displayName(cmp.Or(strings.Join(x.Keyspaces, ","), "*")), x.Key, rate.Columns())
+		rights, places := x.Summary().Names(), cmp.Or(strings.Join(x.Places(), ","), "*")
+		list = append(list, clientEntry{namedKey{x.Name, x.Key.String()}, rights, patternsOf(x), directory.GrantTexts(x.Grants), spares[x.Key] != "", rate})
+		text.line("%s\t%s\t%s\t%s\t%s", cmp.Or(spares[x.Key], x.Name), strings.Join(rights, ","), displayName(places), x.Key, rate.Columns())
 	}
 	if own := v.Policy.Client(v.conn.Key().Public()); v.Redacted {
 		a.notice("this key is confined, and sees only itself; give --dir a key that is not confined to see all")

@@ -123,5 +123,5 @@ func nodeWithoutPort(in invocation) bool {
 
 func readOnlyWriter(in invocation) bool {
 	rights, _ := in.cmd.Flags().GetStringSlice("rights") // the command has this flag
-	return in.has("read-only") && slices.Contains(rights, "write")
+	return in.has("read-only") && slices.ContainsFunc(rights, func(r string) bool { return r == "create" || r == "write" || r == "admin" })
 }

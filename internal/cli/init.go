@@ -26,6 +26,9 @@ const initHelp = `Init creates --dir with these directories in it:
 Move each node directory to its host, leaving no copy, and run tagma start there.
 Keep every key.pem secret: it is the credential of that node, client or operator.
 
+Every client may write and get proofs. The first also has admin, unless the nodes belong
+to several organisations, or --from names several operators. See tagma help client add.
+
 Without --group-size, all nodes form one group: each stores all data and executes every
 write. A put costs a group of 16 about three times as much as a group of 4.
 

@@ -73,6 +73,8 @@ Then install the cluster's genesis with tagma adopt.`,
 	if role == directory.ClientKey {
 		cmd.Long += `
 
+The key has no rights yet. The operators choose them with tagma client add.
+
 With --count, DIR gets so many such directories, named NAME-1, NAME-2 and so on.
 One tagma client add DIR/* registers them all.`
 		cmd.Flags().IntVar(&count, "count", 0, "`number` of clients to create in DIR")

@@ -12,7 +12,7 @@ import (
 )
 
 // AddClient registers a new client key, as `tagma client add --rights` does, and opens a client with it.
-// Every key may read. The other rights are "write", "proofs", "backup" and "delegate".
+// Every key may read. The other rights are "write", "admin", "proofs", "backup" and "delegate".
 func (c *Cluster) AddClient(rights ...string) *client.Client {
 	c.t.Helper()
 	granted, err := directory.ParseRights(rights)

@@ -54,6 +54,9 @@ func (x *PutClients) String() string {
 }
 
 func (x *PutClients) run(d *Directory) error {
+	if err := d.checkEnforceable(x.Client(NamedKey{})); err != nil {
+		return err
+	}
 	if len(x.Keys)*len(codec.Encode(x.Client(NamedKey{}))) > maxPolicyBytes { // before each key gets its copy of the patterns
 		return errPolicyFull
 	}

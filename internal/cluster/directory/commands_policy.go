@@ -27,6 +27,9 @@ func describeKeyspaces(patterns []string) string {
 }
 
 func (x *PutClient) run(d *Directory) error {
+	if err := d.checkEnforceable(&x.Client); err != nil {
+		return err
+	}
 	return d.editPolicy(func(p *Policy) (err error) {
 		if x.Name != "" && slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Name == x.Name && c.Key != x.Key }) {
 			return fmt.Errorf("another client is named %q; choose another name", x.Name)
@@ -63,7 +66,7 @@ func (x *RevokeClient) run(d *Directory) error {
 			return fmt.Errorf("there is no client %q with key %.16s; see `tagma client ls`", x.Name, x.Key)
 		}
 		p.Clients = slices.Delete(p.Clients, at, at+1)
-		d.retire(x.Key)
+		d.retireClient(NamedKey{x.Key, x.Name})
 		return nil
 	})
 }

@@ -36,6 +36,8 @@ type Directory struct {
 
 	verifier auth.Verifier // of signatures inside commands
 
+	wholeKeyspaces bool // see ForWholeKeyspaces
+
 	keepsHistory bool
 	notes        []Event // oldest first, until Commit
 }

@@ -184,6 +184,9 @@ func (x *Client) Level() machine.Right {
 	return level
 }
 
+// Summary returns Rights with the level of the client's highest grant.
+func (x *Client) Summary() Rights { return x.Rights | RightsOf(x.Level()) }
+
 // Confined reports whether the client has a list of keyspaces, or grants of which none covers every key of every keyspace.
 func (x *Client) Confined() bool {
 	everything := func(g Grant) bool { return g.Keyspaces == "*" && g.Prefix == "" }
@@ -202,6 +205,22 @@ func (x *Client) SameRights(y *Client) bool {
 func (x *Client) NeedsEnforcer() bool {
 	partial := func(g Grant) bool { return g.Prefix != "" || g.Right == machine.RightCreate }
 	return x.Rights.Level() == machine.RightCreate || slices.ContainsFunc(x.Grants, partial)
+}
+
+// ErrWholeKeyspaces refuses a client that NeedsEnforcer in the cluster of another machine.
+var ErrWholeKeyspaces = errors.New("the cluster's state machine cannot enforce a prefix or create; grant read or write on whole keyspaces")
+
+// ForWholeKeyspaces makes the directory refuse rights that need a machine.GrantEnforcer, if the cluster's machine is none.
+func (d *Directory) ForWholeKeyspaces(only bool) *Directory {
+	d.wholeKeyspaces = only
+	return d
+}
+
+func (d *Directory) checkEnforceable(x *Client) error {
+	if d.wholeKeyspaces && x.NeedsEnforcer() {
+		return ErrWholeKeyspaces
+	}
+	return nil
 }
 
 // Feature returns what a cluster needs to store the client's rights.

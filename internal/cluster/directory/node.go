@@ -161,6 +161,7 @@ type KeyUse struct {
 	Role    Role
 	Node    int // of a NodeKey; -1 if it was retired before the directory existed
 	Retired bool
+	Name    string // of a client key that the policy no longer lists, from protocol.Grants on
 }
 
 // Code implements codec.Value.
@@ -168,4 +169,8 @@ func (k *KeyUse) Code(c *codec.Coder) {
 	codec.Enum(c, &k.Role, roleEnd)
 	codec.Numbers(c, &k.Node)
 	c.Bools(&k.Retired)
+	if c.Optional(k.Name != "") {
+		c.Text(&k.Name)
+		c.Require(k.Name != "")
+	}
 }

@@ -141,6 +141,9 @@ func (g *Genesis) client(i int, key string) (x directory.Client, err error) {
 	return x, nil
 }
 
+// ClientDirName returns the name of the directory that `tagma init` makes for the client at some index of a genesis.
+func ClientDirName(i int) string { return numbered("client", i) }
+
 // numbered returns name, name-1, name-2 and so on, as `tagma init` names directories.
 func numbered(name string, i int) string {
 	if i == 0 {

@@ -49,7 +49,8 @@ type Env struct {
 	Protocol int   // version under which the slot executes
 	Verifier auth.Verifier
 
-	MachineVersion int // like Protocol
+	MachineVersion int  // like Protocol
+	WholeKeyspaces bool // the machine is no machine.GrantEnforcer
 }
 
 // record is the part of the state that fits one small row.
@@ -156,6 +157,7 @@ func (s *State) found(e *Env) {
 	var stale [][]byte
 	retired, upgrade, copyRate := directory.RetiredKeys(e.Control), s.edit(e).Upgrade(), s.edit(e).CopyRate()
 	restore, extension := s.edit(e).Restore(), s.edit(e).Extension()
+	names := directory.ClientNames(e.Control)
 	var inherited *directory.Inheritance
 	if s.Group == 0 && protocol.Has(e.Protocol, protocol.InheritedPlacement) {
 		inherited = s.edit(e).Inheritance()
@@ -185,6 +187,7 @@ func (s *State) found(e *Env) {
 		d.InheritRestore(restore)
 		d.InheritExtension(extension)
 		d.Inherit(inherited)
+		d.InheritNames(names)
 		s.Summary.Directory, _ = d.Commit()
 		if upgrade != nil || raised || extension.Extended() {
 			s.setPolicy(e, codec.Encode(d.Policy()))

@@ -56,7 +56,7 @@ func (s *State) now(e *Env) int64 { return s.running(e) - s.timeline.skew }
 
 // edit opens the directory.
 func (s *State) edit(e *Env) *directory.Directory {
-	return directory.Edit(e.Control, s.now(e)).WithHistory()
+	return directory.Edit(e.Control, s.now(e)).WithHistory().ForWholeKeyspaces(e.WholeKeyspaces)
 }
 
 func (s *State) setRunning(e *Env, running int64) {

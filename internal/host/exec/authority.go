@@ -92,7 +92,7 @@ func (x *Executor) Env() *group.Env { return x.env(x.track()) }
 func (x *Executor) env(t *tracked) *group.Env {
 	return &group.Env{Control: t.scopeOf(internalHashes[1], partMachine), All: &scoped{t: t, store: t.store, prefix: []byte{spacePartition}},
 		Sizes: sizer{t, x}, Names: sizer{t, x}, Epoch: x.epoch, Seq: x.state.Seq, Time: x.state.Time, Present: t.present, Protocol: x.Protocol(), Verifier: x.Verifier,
-		MachineVersion: x.MachineVersion()}
+		MachineVersion: x.MachineVersion(), WholeKeyspaces: !x.enforcesGrants()}
 }
 
 // Listed reports whether Options.Allowed admits a client, or the group has a policy instead.

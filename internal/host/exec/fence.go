@@ -43,11 +43,16 @@ func (c *controlled) fence(q *message.Request) control.Reason {
 	return c.fenceRead(q.Client, q.Keyspace)
 }
 
+func (x *Executor) enforcesGrants() bool {
+	_, enforces := x.Machine.(machine.GrantEnforcer)
+	return enforces
+}
+
 // grants returns a client's rights in a keyspace. If the machine cannot enforce a
 // prefix or create, as after a restore with another program, the client lacks them.
 func (c *controlled) grants(key auth.PublicKey, keyspace []byte) machine.Grants {
 	g := c.state.Policy.Client(key).GrantsIn(keyspace)
-	if _, enforces := c.x.Machine.(machine.GrantEnforcer); !enforces {
+	if !c.x.enforcesGrants() {
 		g.Prefixes = nil
 		if g.All == machine.RightCreate {
 			g.All = machine.RightRead

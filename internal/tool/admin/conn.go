@@ -82,6 +82,13 @@ func (c *Conn) Key() files.Key { return c.key }
 // Genesis returns the cluster's genesis.
 func (c *Conn) Genesis() *client.Genesis { return c.root.Genesis() }
 
+// KnownClients returns the present and former client keys with their names, as of the last call of Directory or View.
+func (c *Conn) KnownClients() directory.KnownClients {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.copy.KnownClients()
+}
+
 // Export returns the newest fetched directory, for files.WriteDirectory.
 func (c *Conn) Export() *directory.Update {
 	c.mu.Lock()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/machine"
 )
 
 // Security is what can be seen of the checklist in docs/operating/deploy.md.
@@ -15,6 +16,7 @@ type Security struct {
 	Threshold       int      `json:"threshold"`
 	OperatorKeyFile string   `json:"operator_key_file,omitempty"` // on this host
 	Unconfined      []string `json:"unconfined,omitempty"`        // clients that may write to every keyspace
+	Admins          []string `json:"admins,omitempty"`            // clients that have admin in some keyspace
 	EndlessLogins   bool     `json:"endless_logins"`              // login-ttl is not set
 	LegacyLogins    bool     `json:"legacy_logins"`               // are accepted
 
@@ -32,11 +34,39 @@ func securityOf(src Source, audits map[int]control.Audit) Security {
 		EndlessLogins: s.Policy.Logins.TTLMillis == 0,
 		LegacyLogins:  !s.Policy.Logins.SingleUseOnly}
 	for _, c := range s.Policy.Clients {
-		if (len(c.Keyspaces) == 0 || slices.Contains(c.Keyspaces, "*")) && c.Has(directory.Write) {
+		if writesEverywhere(c) {
 			x.Unconfined = append(x.Unconfined, c.Name)
 		}
+		if c.Has(directory.Admin) {
+			x.Admins = append(x.Admins, c.Name)
+		}
 	}
+	slices.Sort(x.Admins)
 	return x
+}
+
+func writesEverywhere(c directory.Client) bool {
+	if len(c.Grants) > 0 {
+		return slices.ContainsFunc(c.Grants, func(g directory.Grant) bool {
+			return g.Keyspaces == "*" && g.Prefix == "" && g.Right >= machine.RightWrite
+		})
+	}
+	return (len(c.Keyspaces) == 0 || slices.Contains(c.Keyspaces, "*")) && c.Has(directory.Write)
+}
+
+// admins lists the keys whose theft could not be undone. An upgrade gives admin to every key that may write.
+func (e *examination) admins() {
+	const listed = 10
+	names := e.Security.Admins
+	if len(names) == 0 {
+		return
+	}
+	text := fmt.Sprintf("%q", names[:min(len(names), listed)])
+	if len(names) > listed {
+		text += fmt.Sprintf(" and %d more", len(names)-listed)
+	}
+	e.found(Note, e.command("client ls")+"  # then add each key that does not need admin again, with --rights write",
+		"these client keys have admin, and so may erase history and change users: %s", text)
 }
 
 // security has only notes for the checklist, because each item may be a choice.
@@ -61,6 +91,7 @@ func (e *examination) security() string {
 	if len(x.Unconfined) > 0 {
 		e.found(Note, e.command("client add --out DIR --keyspaces PATTERNS"), "%d of the client keys may write to every keyspace, such as %q", len(x.Unconfined), x.Unconfined[0])
 	}
+	e.admins()
 	if x.EndlessLogins {
 		e.found(Note, e.command("config set login-ttl DURATION")+"  # ends the present logins", "users' logins never expire")
 	}

@@ -92,7 +92,10 @@ func describe(g *client.Genesis, note func(auth.PublicKey) string) (string, erro
 		fmt.Fprintf(&text, "  %s  operator %q\n", o.Key, o.Name)
 	}
 	for _, c := range f.Policy.Clients {
-		fmt.Fprintf(&text, "  %s  client %q: %s", c.Key, c.Name, strings.Join(c.Rights.Names(), ", "))
+		fmt.Fprintf(&text, "  %s  client %q: %s", c.Key, c.Name, strings.Join(c.Summary().Names(), ", "))
+		if len(c.Grants) > 0 {
+			fmt.Fprintf(&text, ", by the grants %s", strings.Join(c.Places(), ", "))
+		}
 		if len(c.Keyspaces) > 0 {
 			fmt.Fprintf(&text, " in the keyspaces %q", c.Keyspaces)
 		}

@@ -180,6 +180,7 @@ func (o *Options) Assemble(dir string, g *client.Genesis, paths []string) (err e
 	if err := cmp.Or(files.Assemble(g, parts), o.Apply(g)); err != nil {
 		return err
 	}
+	withholdAdmin(g, severalOrganisations(g) || len(g.Operators) > 1, func(i int) string { return g.Clients[i] })
 	if _, err := g.Config(); err != nil {
 		return advice.Usage("see `tagma init --help`", "invalid cluster configuration: %v", err)
 	}
@@ -194,6 +195,7 @@ func (o *Options) Assemble(dir string, g *client.Genesis, paths []string) (err e
 
 // Create makes all keys and writes the whole folder, or nothing of it.
 func Create(dir string, g *client.Genesis) error {
+	withholdAdmin(g, severalOrganisations(g), files.ClientDirName)
 	return AsUsage(node.CreateCluster(dir, g))
 }
 

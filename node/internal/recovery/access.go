@@ -54,8 +54,13 @@ func (s firstState) userNotes() []string {
 // keyNotes says whom a new cluster with these operators leaves out, and whose rights may return in it.
 func (s firstState) keyNotes(operators []directory.Operator) (notes []string) {
 	_, left := s.currentClients(s.Directory.Policy.Clients)
+	changed := s.laterRights()
 	for _, x := range left {
-		notes = append(notes, fmt.Sprintf("left out key %.16s of client %q, whose access was revoked later", x.Key, x.Name))
+		why := "whose access was revoked later"
+		if later := s.served(changed[x.Key]); !s.records.Retired(x.Key) && !protocol.Has(s.servedProtocol(), later.Feature()) {
+			why = "whose grants need `tagma upgrade`; add it again after that"
+		}
+		notes = append(notes, fmt.Sprintf("left out key %.16s of client %q, %s", x.Key, x.Name, why))
 	}
 	for _, o := range s.Directory.Head.Operators {
 		if !slices.Contains(operators, o) {

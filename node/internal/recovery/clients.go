@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // sources returns the directories that may know more of the cluster's history than the state does.
@@ -38,15 +39,18 @@ func (s firstState) currentClients(clients []directory.Client) (kept, left []dir
 		}
 	}
 	for _, x := range clients {
-		newer, isChanged := changed[x.Key]
+		newest, isChanged := changed[x.Key]
+		if !isChanged {
+			newest = explicitRights(x, s.Directory.Policy)
+		}
+		newest = s.served(newest)
 		switch {
 		case records.Retired(x.Key),
+			!protocol.Has(s.servedProtocol(), newest.Feature()),                         // any rights of that version would exceed its grants
 			revokedNames[x.Name] && records[len(records)-1].Policy.Client(x.Key) == nil: // a second key that the revoking cluster never had
 			left = append(left, x)
-		case isChanged:
-			kept = append(kept, newer)
 		default:
-			kept = append(kept, x)
+			kept = append(kept, newest)
 		}
 	}
 	return kept, left
@@ -67,12 +71,29 @@ func (s firstState) laterRights() map[auth.PublicKey]directory.Client {
 			continue
 		}
 		for _, x := range r.Policy.Clients {
-			if was := before.Client(x.Key); was == nil || !sameClient(*was, x) {
+			x = explicitRights(x, r.Policy)
+			if was := before.Client(x.Key); was == nil || !sameClient(explicitRights(*was, before), x) {
 				changed[x.Key] = x
 			}
 		}
 	}
 	return changed
+}
+
+// explicitRights returns a client of a policy with admin, if its write includes that.
+func explicitRights(x directory.Client, p *directory.Policy) directory.Client {
+	if protocol.Has(p.Protocol, protocol.Grants) {
+		return x
+	}
+	return x.WithImpliedAdmin()
+}
+
+// served undoes explicitRights, if the new cluster starts at a version whose write includes admin.
+func (s firstState) served(x directory.Client) directory.Client {
+	if !protocol.Has(s.servedProtocol(), protocol.Grants) {
+		x.Rights &^= directory.Admin
+	}
+	return x
 }
 
 // sameClient ignores the keys.
