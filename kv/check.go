@@ -7,6 +7,9 @@ import "github.com/tagma-db/tagma/internal/cluster/protocol"
 // looks at the state before all of them, and at what is put before it is deleted; a
 // pair that two deletes cover is counted twice.
 func (s *store) check(ops []Op) Code {
+	if code := s.definition().check(ops); code != CodeOK {
+		return code
+	}
 	deletes, ranges := 0, rangeDeletes(ops)
 	s.mayDefer = ranges > 0 && protocol.Has(s.protocol, protocol.LargeOperations) && len(s.pending())+ranges <= maxPending
 	for i, op := range ops {
@@ -114,6 +117,8 @@ func (s *store) checkPut(op Put) Code {
 		return CodeLeaseNotFound
 	case !protocol.Has(s.protocol, protocol.LargeOperations) && l.weight > maxHeld:
 		return CodeLeaseFull
+	case s.leasesPermanentKey(op):
+		return CodePermanent
 	}
 	return CodeOK
 }

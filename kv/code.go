@@ -58,9 +58,10 @@ const (
 	CodeNotInManifest Code = 43 // the manifest names another client, keyspace or part
 	CodeRepeatedPart  Code = 44 // the keyspace has prepared or cancelled the transaction before
 
-	CodeNoRight Code = 45 // the operators have not granted it to the client key; the Reply is a MissingRight
+	CodeNoRight   Code = 45 // the operators have not granted it to the client key; the Reply is a MissingRight
+	CodePermanent Code = 46 // it would erase or hide what a permanent keyspace keeps
 
-	codes = 46
+	codes = 47
 )
 
 // texts are for people; gateways that imitate etcd have texts of their own.
@@ -114,7 +115,8 @@ var texts = [codes]string{
 	CodeNotInManifest: "kv: the transaction's manifest names another client, keyspace or part",
 	CodeRepeatedPart:  "kv: the transaction was already prepared or cancelled in this keyspace",
 
-	CodeNoRight: "kv: the client key has not been granted the right to do this",
+	CodeNoRight:   "kv: the client key has not been granted the right to do this",
+	CodePermanent: "kv: the keyspace is permanent, so it keeps its history and its tables, and no lease ends a key that had none",
 }
 
 // Error is the code's text in English.

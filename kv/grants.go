@@ -58,6 +58,7 @@ func (s *store) checkGrants(op Op) Code {
 	if s.grants.Whole() == machine.RightAdmin {
 		return CodeOK
 	}
+	s.definition().adjustGrants()
 	c := grantCheck{s: s}
 	left := s.left
 	s.left = maxTxnRows
@@ -68,6 +69,7 @@ func (s *store) checkGrants(op Op) Code {
 	case exhausted:
 		return CodeTooManyRows
 	case !allowed:
+		s.definition().adjustMissing()
 		return CodeNoRight
 	}
 	return CodeOK
@@ -169,7 +171,7 @@ func (c *grantCheck) allowsLeaseOp(op Op) bool {
 
 func (c *grantCheck) allowsAccess(op Access) bool {
 	switch {
-	case op.Do == AccessCheck && len(op.Key) == 0:
+	case op.Do == AccessCheck && len(op.Interval.Key) == 0:
 		return !op.Write || c.has(machine.RightAdmin)
 	case op.Do == AccessCheck:
 		return (!op.Read || c.covers(machine.RightRead, op.Interval)) && (!op.Write || c.covers(machine.RightWrite, op.Interval))

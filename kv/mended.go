@@ -131,7 +131,8 @@ func decodeBare(b []byte) Op {
 func (m *mended) Repeat(rows machine.Rows, call machine.Call, execute func() []byte) (certain bool) {
 	op, before := decodeBare(call.Op), readHead(rows)
 	s := newStore(rows, before, call)
-	if m.depends(op, before, call.Grants) || m.edited && s.deletesLongRange(op) { // the log does not say whether it waited
+	dependent := m.depends(op, before, call.Grants) || s.definition().dependsOn(op, m.touches)
+	if dependent || m.edited && s.deletesLongRange(op) { // the log does not say whether it waited
 		m.giveUp(rows, call, op)
 		return false
 	}

@@ -218,7 +218,7 @@ var _ twophase.Machine = Machine{}
 // They also call it to resume the expiry of a lease that has waited for the decision.
 func (Machine) CommitPart(rows machine.Rows, call machine.Call) {
 	before := readHead(rows)
-	call.Grants = machine.Grants{}
+	call.Grants, call.Permanent = machine.Grants{}, false
 	s := newStore(rows, before, call)
 	s.author = cmp.Or(writerOf(call.Op), Writer{Cause: CauseClient}) // a part from before protocol version 9 names nobody
 	d := lenientDecoder()

@@ -126,6 +126,9 @@ type period struct {
 }
 
 func historyPeriod(rows machine.Rows) period {
+	if machine.IsPermanent(rows) {
+		return period{}
+	}
 	own := readRetention(rows)
 	p := period{millis: own.Millis}
 	if own.Millis == 0 {

@@ -37,7 +37,7 @@ type InShard struct {
 // InitShard makes a keyspace a root shard of a growing table. It fails with CodeWrongShard
 // unless the keyspace's name follows from the header and it has no other header. It needs
 // protocol version 3, and the root role if authentication is enabled. It works at the quota, so
-// that a full shard can come to split.
+// that a full shard can come to split. A keyspace that has had keys needs the admin right, and must not be permanent.
 type InitShard struct{ Header []byte }
 
 // GetShard reads a keyspace's shard header, also after a split. It needs protocol version 3,
@@ -277,6 +277,9 @@ func (s *store) initShard(op InitShard) (Reply, Code) {
 	case !h.IsRootOf(s.keyspace), exists && (stored.Table != h.Table || stored.Place != h.Place):
 		return nil, CodeWrongShard
 	case !exists:
+		if code := s.definition().checkHeader(); code != CodeOK {
+			return nil, code
+		}
 		s.setHeader(&h)
 	}
 	return s.shardReply(), CodeOK

@@ -75,6 +75,8 @@ type store struct {
 	cluster     [32]byte // which a SingleUseLogin must name
 	seq         uint64   // of the slot; 0 in an unordered read
 
+	permanent bool // see machine.Call.Permanent
+
 	protocol int
 	floor    int64 // see belowFloor
 	limits   machine.Limits

@@ -20,6 +20,9 @@ type Call struct {
 	// Grants are the rights that the operators have given Principal in Keyspace; see GrantEnforcer. Read may depend on
 	// them too. A verified read sees the zero value, because only a key that may read everything gets proofs.
 	Grants Grants
+	// Permanent says that the operators have listed Keyspace in the setting permanent. A GrantEnforcer must then
+	// keep all its history, whoever asks. Read may depend on it too, but a verified read sees false.
+	Permanent bool
 	// LeaseLag is how many milliseconds the lease clock of a Leased machine is behind Time.
 	// It is negative if that clock has run on while Time stood still, after clocks were set back.
 	LeaseLag int64

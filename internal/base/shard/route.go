@@ -174,3 +174,9 @@ func HomeOf(keyspace string) (home string, ok bool) {
 	}
 	return home, last == "" || len(last) > IDLength+1 && strings.Trim(last[:IDLength], alphabet) == "" && strings.Contains("-.", last[IDLength:IDLength+1])
 }
+
+// IsIndex reports whether a keyspace has the name of the index of another one's tables.
+func IsIndex(keyspace string) bool {
+	parent, ok := strings.CutSuffix(keyspace, "/tables")
+	return ok && parent != ""
+}

@@ -99,6 +99,11 @@ func (x *RunTask) String() string {
 }
 
 func (x *RunTask) run(d *Directory) error {
+	if x.Kind == DeleteKeyspace {
+		if err := d.keepPermanent(RestoreGrant{Target: string(x.Keyspace)}); err != nil {
+			return err
+		}
+	}
 	g := d.owner(x.Keyspace)
 	if protocol.Has(d.Protocol(), protocol.TaskQueue) {
 		return d.queueTask(*x, g)

@@ -43,6 +43,12 @@ func (p *Policy) Set(name, value string) error {
 		return p.setLegacyLogins(value, 0)
 	}
 	var later []string
+	if protocol.Has(p.Protocol, protocol.Permanence) {
+		if name == PermanentName {
+			return p.setPermanent(value)
+		}
+		later = append(later, PermanentName)
+	}
 	for _, s := range p.LoginSettings() {
 		if name == s.Name { // Configure handles it
 			return fmt.Errorf("%s cannot be part of a genesis; run `tagma config set` once the cluster runs", name)
@@ -77,7 +83,11 @@ func (p *Policy) List() []Setting {
 	}
 	floor, rate := p.balanceFloor(), p.copyRate()
 	list := append(p.Settings.List(), Setting{floor.name, floor.format(p.Floor().Bytes), floor.help})
-	return append(append(list, p.listShards()...), Setting{rate.name, rate.format(p.CopyRate), rate.help})
+	list = append(append(list, p.listShards()...), Setting{rate.name, rate.format(p.CopyRate), rate.help})
+	if protocol.Has(p.Protocol, protocol.Permanence) {
+		list = append(list, p.Permanent.setting())
+	}
+	return list
 }
 
 // CopyTime returns the milliseconds that so many bytes take at the copy rate: 0 without a limit.

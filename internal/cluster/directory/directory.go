@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -156,13 +157,13 @@ func (d *Directory) Head() *Head { return decodeRow[Head](d.get(HeadRow)) }
 
 // Policy returns the policy.
 func (d *Directory) Policy() *Policy {
-	return decodeRow[Policy](slices.Concat(d.get(PolicyRow), d.peek(policyTailRow), d.encodedExtension()))
+	return decodeRow[Policy](slices.Concat(d.get(PolicyRow), d.peek(policyTailRow), d.peek(permanentRow), d.encodedExtension()))
 }
 
 // ChangedPolicy returns the encoding of the whole policy if committed rows have changed it.
 func (d *Directory) ChangedPolicy(rows []Row) []byte {
 	if at := slices.IndexFunc(rows, func(r Row) bool { return r.Key == PolicyRow }); at >= 0 {
-		return slices.Concat(rows[at].Value, d.peek(policyTailRow), d.encodedExtension())
+		return slices.Concat(rows[at].Value, d.peek(policyTailRow), d.peek(permanentRow), d.encodedExtension())
 	}
 	return nil
 }
@@ -171,6 +172,9 @@ func (d *Directory) putPolicy(p *Policy) {
 	d.put(PolicyRow, p.withTail(policyTail{}))
 	if p.Protocol != 0 {
 		d.put(policyTailRow, &p.policyTail)
+	}
+	if protocol.Has(p.Protocol, protocol.Permanence) {
+		d.put(permanentRow, &p.Permanent)
 	}
 	d.putExtension(p.PolicyExtension)
 }

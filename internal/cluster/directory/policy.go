@@ -188,6 +188,8 @@ type Policy struct {
 	Operators []auth.PublicKey
 	Threshold int // repeats Head.Threshold
 
+	Permanent Permanent // from protocol.Permanence on; it has a row of its own
+
 	policyTail
 	PolicyExtension // like the tail, it has a row of its own
 }
@@ -242,6 +244,9 @@ func (p *Policy) Code(c *codec.Coder) {
 	codec.Numbers(c, &p.Threshold)
 	if c.Optional(p.Protocol != 0) {
 		p.policyTail.Code(c)
+	}
+	if protocol.Has(p.Protocol, protocol.Permanence) {
+		p.Permanent.Code(c)
 	}
 	if protocol.Has(p.Protocol, protocol.SharedQuotas) && c.Optional(p.Extended()) {
 		p.PolicyExtension.Code(c)

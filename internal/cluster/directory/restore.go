@@ -68,7 +68,15 @@ func (x *RestoreKeyspaces) grant(d *Directory) RestoreGrant {
 	return RestoreGrant{ID: d.Head().LastCommand, Plan: x.Plan, Target: string(x.Target), Table: x.Table, Expires: d.now + grantLifetime}
 }
 
+// keepPermanent refuses the restore if its target is permanent.
+func (x *RestoreKeyspaces) keepPermanent(d *Directory) error {
+	return d.keepPermanent(RestoreGrant{Target: string(x.Target), Table: x.Table})
+}
+
 func (x *RestoreKeyspaces) run(d *Directory) error {
+	if err := x.keepPermanent(d); err != nil {
+		return err
+	}
 	if err := d.supersedeRestore(); err != nil {
 		return err
 	}

@@ -60,8 +60,9 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	s.retries = retries
 	var tail policyTail
 	var extension PolicyExtension
+	var permanent Permanent
 	if s.Policy != nil {
-		tail, extension = s.Policy.policyTail, s.Policy.PolicyExtension
+		tail, extension, permanent = s.Policy.policyTail, s.Policy.PolicyExtension, s.Policy.Permanent
 	}
 	singleUse := extension.Logins.SingleUseOnly
 	for _, r := range rows {
@@ -78,6 +79,8 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			tail = *decodeRow[policyTail](r.Value)
 		case extensionRow[0]:
 			extension = decodeExtension(r.Value)
+		case permanentRow[0]:
+			permanent = *decodeRow[Permanent](r.Value)
 		case singleUseRow[0]:
 			singleUse = r.Value != nil
 		case upgradeRow[0]:
@@ -106,9 +109,9 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			s.setConvictionRow(r)
 		}
 	}
-	if s.Policy != nil && (s.Policy.policyTail != tail || touched[extensionRow[0]] || touched[singleUseRow[0]]) {
+	if s.Policy != nil && (s.Policy.policyTail != tail || touched[extensionRow[0]] || touched[singleUseRow[0]] || touched[permanentRow[0]]) {
 		s.Policy = s.Policy.withTail(tail)
-		s.Policy.PolicyExtension = extension
+		s.Policy.PolicyExtension, s.Policy.Permanent = extension, permanent
 		s.Policy.Logins.SingleUseOnly = singleUse
 	}
 	return &s

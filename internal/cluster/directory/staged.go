@@ -71,6 +71,9 @@ func (x *StageRestore) run(d *Directory) error {
 	if len(x.Keyspaces) == 0 || x.Keyspaces[0] != KeyOf(x.Target) {
 		return errors.New("the plan of a restore must begin with its target")
 	}
+	if err := x.keepPermanent(d); err != nil && x.Premise != EmptyTarget {
+		return err
+	}
 	if err := d.supersedeRestore(); err != nil {
 		return err
 	}

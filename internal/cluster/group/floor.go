@@ -2,6 +2,7 @@ package group
 
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -32,6 +33,15 @@ func (s *State) raiseFloor(e *Env, to versionFloor) {
 		s.skipped = to
 		to.write(e)
 	}
+}
+
+// StoredPermanent returns the permanent keyspaces of a recovered state.
+func StoredPermanent(e *Env) directory.Permanent {
+	var p directory.Policy
+	if protocol.Has(e.Protocol, protocol.Permanence) {
+		read(e, rowPolicy, &p)
+	}
+	return p.Permanent
 }
 
 // BumpFloor raises the floor in the rows of a recovered state, if their protocol has one.

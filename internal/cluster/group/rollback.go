@@ -39,6 +39,7 @@ type Jump struct {
 func (s *State) Jump() Jump { return s.slot.jump }
 
 // rollBack also compacts the history, because a watcher may have seen other events at the same versions.
+// Permanent keyspaces keep theirs, which could not be brought back.
 func (s *State) rollBack(e *Env) {
 	s.rollbacks = rollbacks{s.rollbacks.count + 1, e.Seq}
 	e.Control.Set([]byte{rowRollback}, codec.Encode(&s.rollbacks))

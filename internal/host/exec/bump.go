@@ -19,7 +19,8 @@ func (x *Executor) Bump(m machine.Bumper, b machine.Bump, version int, save func
 		g.protocol, g.preparing = version, 0
 	}
 	t := x.track()
-	x.eachOffline(t, save, func(hash wire.Digest) { t.bump(m, hash, b) })
+	permanent := group.StoredPermanent(x.env(t))
+	x.eachOffline(t, save, func(hash wire.Digest) { t.bump(m, hash, b, permanent) })
 	x.dropSplit(t)
 	group.BumpFloor(x.env(t), b)
 	x.endOfflineSlot(t, save)
@@ -119,7 +120,7 @@ func (x *Executor) dropSplit(t *tracked) {
 	}
 }
 
-func (t *tracked) bump(m machine.Bumper, hash wire.Digest, b machine.Bump) {
+func (t *tracked) bump(m machine.Bumper, hash wire.Digest, b machine.Bump, permanent directory.Permanent) {
 	rows := t.scopeOf(hash, partMachine)
 	if rows.empty() {
 		return
@@ -131,7 +132,7 @@ func (t *tracked) bump(m machine.Bumper, hash wire.Digest, b machine.Bump) {
 		case u.counted && u.bytes == 0: // the tombstone of a deleted keyspace, which must stay unlisted
 			b.Compact = true
 		default:
-			rows.usage = u
+			rows.usage, b.Compact = u, b.Compact && !permanent.Covers(u.name)
 		}
 	}
 	m.Bump(rows, b)

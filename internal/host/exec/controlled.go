@@ -83,6 +83,9 @@ func (c *controlled) newCall(keyspace []byte, client auth.PublicKey, version int
 	if protocol.Has(c.state.Policy.Protocol, protocol.Grants) { // a policy binds at once, and its version only from the next slot
 		call.Grants = c.grants(client, keyspace)
 	}
+	if protocol.Has(version, protocol.Permanence) {
+		call.Permanent = c.state.Policy.Permanent.Covers(keyspace)
+	}
 	if protocol.Has(version, protocol.SingleUseLogins) {
 		call.Cluster = c.x.epoch.Config.Cluster
 	}

@@ -71,7 +71,7 @@ func (x *Executor) rollBack(t *tracked) (changed [][]byte) {
 		if !jump.Ranges.Has(position) || !t.control.ServesPosition(position) {
 			return
 		}
-		t.bump(m, hash, jump.Bump)
+		t.bump(m, hash, jump.Bump, t.control.Policy.Permanent)
 		if name := t.usageOf(hash).name; len(name) > 0 {
 			changed = append(changed, bytes.Clone(name))
 		}

@@ -93,7 +93,9 @@ func (t *tracked) written() int { return int(t.changed) + t.values }
 
 // scope gives the rows of one part of one keyspace. Its writes are not accounted for; see metered.
 func (t *tracked) scope(keyspace []byte, part byte) *scoped {
-	return t.scopeOf(sha256.Sum256(keyspace), part)
+	s := t.scopeOf(sha256.Sum256(keyspace), part)
+	s.name = keyspace
+	return s
 }
 
 // scopeOf is scope for a keyspace of which only the hash is known.
@@ -134,6 +136,7 @@ func IsBulk(key []byte) bool {
 type scoped struct {
 	t      *tracked
 	store  *engine.Engine
+	name   []byte // of the keyspace; nil if only its hash is known
 	prefix []byte
 	buffer []byte
 	budget *int // if not nil, scans also draw on it and end when it is used up

@@ -131,7 +131,7 @@ func (l *Log) classify(e *trail.Event) class {
 	switch kv.Code(e.Result[0]) {
 	case kv.CodeLoginFailed:
 		return logins
-	case kv.CodeNoUser, kv.CodeNotLoggedIn, kv.CodeDenied, kv.CodeNoRight, kv.CodeTooManyRules:
+	case kv.CodeNoUser, kv.CodeNotLoggedIn, kv.CodeDenied, kv.CodeNoRight, kv.CodePermanent, kv.CodeTooManyRules:
 		return refusals
 	}
 	return reads

@@ -74,6 +74,7 @@ var codeNames = [256]string{
 	kv.CodeNotInManifest:   "not-in-manifest",
 	kv.CodeRepeatedPart:    "repeated-part",
 	kv.CodeNoRight:         "no-right",
+	kv.CodePermanent:       "permanent",
 }
 
 var verbNames = [256]string{

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -63,6 +64,10 @@ func (r *replica) govern() {
 	}
 	if protocol.Has(r.host.Plane().State().Policy.Protocol, protocol.DelegatedRequests) {
 		r.orderAs(temporaryKey{r, r.wall + auth.MaxDelegationMillis/2}, pbft.ClusterKeyspace, control.EncodeOp(0, &control.Version{}))
+	}
+	if protocol.Has(r.host.Plane().State().Policy.Protocol, protocol.Permanence) {
+		command(&directory.Configure{Name: directory.PermanentName, Value: "permanent"})
+		r.order([]byte("permanent"), kv.Skip{Revision: 10}.Encode()) // refused
 	}
 	command(&directory.RunTask{Kind: directory.ResetAccess, Keyspace: keyspace})
 	state(control.TopicHealth, 2, 1, []byte{byte(directory.Down)})
