@@ -61,6 +61,7 @@ var codeNext = map[kv.Code]string{
 	kv.CodeNotFlat:         "name each key, or stay within one route",
 	kv.CodeNotInManifest:   "use Client.Transact",
 	kv.CodeRepeatedPart:    "use Client.Transact",
+	kv.CodePermanent:       "only the operators can lift that, with `tagma config set permanent`; if it is full, they can raise its quota",
 	kv.CodeDeadline:        "check the clocks of this computer and of the nodes; see `tagma doctor`",
 }
 

@@ -51,8 +51,8 @@ type TableOptions struct {
 // Unless the layout gives a number, a table that grows starts with one shard for each group,
 // at most [DefaultShards], or with fewer if they load the nodes as evenly. A fixed table has DefaultShards.
 //
-// If it is interrupted, repeat it with the same password, or roll it back with
-// [Client.DeleteTable]. Any key that may create the table can do either.
+// It needs the write right without a prefix, or admin for a RootPassword. If it is interrupted, repeat
+// it with the same password, or roll it back with [Client.DeleteTable], which needs admin.
 func (c *Client) CreateTable(ctx context.Context, name string, o TableOptions) (*Table, error) {
 	return c.createTable(ctx, name, o, growingFormat)
 }
@@ -83,10 +83,8 @@ func (c *Client) createTable(ctx context.Context, name string, o TableOptions, f
 			return nil, err
 		}
 	}
-	if errors.Is(opening, errUnfinishedTable) && (o.RootPassword != "" || o.Fixed) {
-		if err := abandonCreations(ctx, home, o.RootPassword); err != nil {
-			return nil, err
-		}
+	if err := prepareCreation(ctx, home, o, errors.Is(opening, errUnfinishedTable)); err != nil {
+		return nil, err
 	}
 	if !o.Fixed {
 		d.Format = format
@@ -114,9 +112,35 @@ func (c *Client) createTable(ctx context.Context, name string, o TableOptions, f
 		return nil, err
 	}
 	if errors.Is(opening, errUnfinishedTable) {
-		_ = abandonCreations(ctx, home, "") // otherwise the table's deletion does it
+		_ = abandonIfAllowed(ctx, home, "") // otherwise the table's deletion does it
 	}
 	return t, nil
+}
+
+// prepareCreation precedes the first write of a creation. unfinished says that an earlier one has left its note.
+func prepareCreation(ctx context.Context, home *Client, o TableOptions, unfinished bool) error {
+	protected := o.RootPassword != ""
+	if protected {
+		if err := home.ControlPlane().RequireAdmin(ctx); err != nil {
+			return err
+		}
+	}
+	if unfinished && (protected || o.Fixed) {
+		return abandonIfAllowed(ctx, home, o.RootPassword)
+	}
+	return nil
+}
+
+// abandonIfAllowed is abandonCreations for a creator. Without admin, or in a permanent
+// keyspace, it leaves the earlier shards, which hold no keys and are never published.
+func abandonIfAllowed(ctx context.Context, home *Client, password string) error {
+	switch err := home.ControlPlane().RequireErase(ctx); {
+	case mayNotErase(err):
+		return nil
+	case err != nil:
+		return err
+	}
+	return abandonCreations(ctx, home, password)
 }
 
 func tableExists(name string) error {

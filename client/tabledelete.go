@@ -16,7 +16,7 @@ import (
 // DeleteTable deletes a table with its shards, history and users, and has the replicas
 // return its disk space. Tables that are still open then fail with [ErrNoTable]. It also
 // rolls back an interrupted creation. It fails with [ErrDeletionProtected] for a DynamoDB
-// table that has deletion protection.
+// table that has deletion protection. It needs the admin right, and fails with kv.CodePermanent for a permanent table.
 //
 // It works at the quota and on a full disk. If it is interrupted, any key that may delete
 // the table can repeat it.
@@ -123,7 +123,7 @@ func (t *Table) drop(ctx context.Context, opened int64, last []byte) error {
 	if err := t.checkNotReplaced(ctx); err != nil {
 		return err
 	}
-	if _, err := t.home.Execute(ctx, kv.Access{Do: kv.AccessCheck, Role: kv.Root}); err != nil {
+	if err := t.home.ControlPlane().RequireErase(ctx); err != nil {
 		return err
 	}
 	if obeysProtection {

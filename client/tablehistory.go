@@ -72,8 +72,8 @@ func periodOf(millis int64) time.Duration {
 // With 0, it follows the cluster's setting table-history again. The history counts towards quotas, and a shorter
 // period frees space at once. A table with a stream keeps at least the stream's period, whatever its own is.
 //
-// It needs a table that grows and, if the table has users, the root role. It works at
-// the quota. If it is interrupted, repeat it.
+// It needs a table that grows, the admin right and, if the table has users, the root role. A permanent
+// table stores the period, and keeps all history. It works at the quota. If it is interrupted, repeat it.
 func (t *Table) SetHistory(ctx context.Context, period time.Duration) error {
 	return t.storePeriod(ctx, period, false)
 }
@@ -137,6 +137,9 @@ func (x TableControl) TrimStream(ctx context.Context) error {
 }
 
 func compactTable(ctx context.Context, t *Table, keep int64) error {
+	if err := t.home.ControlPlane().RequireErase(ctx); err != nil { // a shard with nothing to compact would not refuse
+		return t.explain(ctx, err)
+	}
 	return t.explain(ctx, partialFailure(t.eachShard(func(c *Client) error { return compactAllBut(ctx, c, keep) })))
 }
 

@@ -61,7 +61,7 @@ func (c *Client) tryTables(ctx context.Context, names []string) []error {
 	return errs
 }
 
-// CorrectIndex lists a table under the key for its format, and under no other.
+// CorrectIndex lists a table under the key for its format, and under no other if the client may delete those.
 // If the client may not read the table's descriptor, it only makes sure that the table has some key.
 func (p ControlPlane) CorrectIndex(ctx context.Context, name string) error {
 	c := p.Client
@@ -86,7 +86,7 @@ func (p ControlPlane) CorrectIndex(ctx context.Context, name string) error {
 		}
 	}
 	for _, entry := range others {
-		if err := deleteEntry(ctx, index, entry); err != nil {
+		if err := deleteEntry(ctx, index, entry); err != nil && !mayNotErase(err) { // listings skip a second key
 			return err
 		}
 	}

@@ -10,7 +10,8 @@ import (
 )
 
 // UpgradeTable lets a fixed table grow. It copies nothing, and the table stays in use. If it
-// is interrupted, repeat it. With authentication enabled, it needs the root role.
+// is interrupted, repeat it. It needs the admin right and, with authentication enabled, the root role.
+// A permanent table refuses with kv.CodePermanent.
 func (c *Client) UpgradeTable(ctx context.Context, name string) (*Table, error) {
 	t, err := c.Table(ctx, name)
 	if err != nil || t.layout.grows() {
@@ -20,7 +21,7 @@ func (c *Client) UpgradeTable(ctx context.Context, name string) (*Table, error) 
 	if now, _ := decodeDescriptor(found.Value); err != nil || !ok || now.ID != t.layout.ID {
 		return nil, cmp.Or(err, t.deleted())
 	}
-	if _, err := t.home.Execute(ctx, kv.Access{Do: kv.AccessCheck, Role: kv.Root}); err != nil {
+	if err := t.home.ControlPlane().RequireErase(ctx); err != nil {
 		return nil, err
 	}
 	d := t.layout

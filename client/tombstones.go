@@ -112,7 +112,9 @@ func (c *Client) shedTombstones(ctx context.Context) (shed bool, _ error) {
 		}
 	}
 	if full {
-		_, err = c.compactPast(ctx, revision)
+		if _, err = c.compactPast(ctx, revision); errors.Is(err, kv.CodePermanent) {
+			return false, nil
+		}
 	}
 	return full, err
 }

@@ -57,6 +57,8 @@ func asStatus(ctx context.Context, err error) error {
 		return status.Error(codes.Unavailable, err.Error())
 	case errors.Is(err, kv.CodeForeignKey):
 		return status.Error(codes.InvalidArgument, err.Error())
+	case errors.Is(err, kv.CodePermanent):
+		return status.Error(codes.FailedPrecondition, err.Error())
 	case errors.As(err, &code) && code != kv.CodeNoRight: // etcd's text would not name the missing right
 		if told := refusals[code]; told != nil {
 			return told

@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"math"
 	"strconv"
 	"strings"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/kv"
 )
 
 // autoCompaction holds etcd's two flags for compacting history automatically.
@@ -81,4 +84,16 @@ func (a *autoCompaction) run(ctx context.Context, c *client.Client, report func(
 	} else if r.number > 0 {
 		gateway.KeepRevisions(ctx, c, r.number, report)
 	}
+}
+
+// logCompaction reports why a keyspace was not compacted.
+func logCompaction(log *slog.Logger, keyspace string, err error) {
+	if errors.Is(err, kv.CodePermanent) {
+		log.Info("auto-compaction leaves out a permanent keyspace", "keyspace", keyspace)
+		return
+	}
+	if errors.Is(err, kv.CodeNotLoggedIn) {
+		err = fmt.Errorf("%w; if logins expire, use a client key with the delegate right, which needs none", err)
+	}
+	log.Error("auto-compaction failed: "+err.Error(), "keyspace", keyspace)
 }

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os/signal"
 	"syscall"
@@ -17,7 +16,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/sdnotify"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/frontend"
-	"github.com/tagma-db/tagma/kv"
 )
 
 const gatewayHelp = `Serve etcd's v3 API, gRPC and JSON on one port, returning only answers that enough
@@ -36,7 +34,8 @@ signed with the access key that tagma client credentials prints, so beyond loopb
 needs only --cert and --cert-key. Add --listen none to serve nothing else.
 
 History uses disk space until it is compacted. With --auto-compaction-retention the
-gateway periodically compacts each keyspace. If authentication is enabled, that
+gateway periodically compacts each keyspace that is not permanent, and does not
+start unless its key has the admin right. If authentication is enabled, that also
 needs --user with a user who has the root role.
 
 etcd's --listen-client-urls, --cert-file, --key-file, --trusted-ca-file and
@@ -129,7 +128,7 @@ func (a *app) serveGateway(ctx context.Context, o frontend.Options, dynamoDBKeys
 	if err != nil {
 		return err
 	}
-	o.Gateway.Log = log
+	o.Gateway.Log, o.Compacts = log, compaction.retention != retention{}
 	return a.with(func(c *client.Client) (err error) {
 		defer flush()
 		ctx, refusal := a.whileStore(ctx, c)
@@ -154,12 +153,7 @@ func (a *app) serveGateway(ctx context.Context, o frontend.Options, dynamoDBKeys
 		}
 		for keyspace, addresses := range s.Keyspaces {
 			announce("etcd", keyspace, addresses)
-			go compaction.run(ctx, c.Keyspace(keyspace).As(a.user), func(err error) {
-				if errors.Is(err, kv.CodeNotLoggedIn) {
-					err = fmt.Errorf("%w; if logins expire, use a client key with the delegate right, which needs none", err)
-				}
-				log.Error("auto-compaction failed: "+err.Error(), "keyspace", keyspace)
-			})
+			go compaction.run(ctx, c.Keyspace(keyspace).As(a.user), func(err error) { logCompaction(log, keyspace, err) })
 		}
 		if addresses := s.DynamoDBAddresses(); addresses != "" {
 			announce("DynamoDB", o.DynamoDB.Keyspace, addresses)

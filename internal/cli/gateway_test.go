@@ -13,7 +13,7 @@ import (
 // checkSeveralKeyspaces serves the keyspaces other and third, which have a history, from one gateway.
 func (c *cluster) checkSeveralKeyspaces() {
 	key := filepath.Join(c.t.TempDir(), "confined")
-	c.ok("", "client", "add", "--out", key, "--keyspaces", "other,third")
+	c.ok("", "client", "add", "--out", key, "--keyspaces", "other,third", "--rights", "admin")
 	cli := c.cli().Env(longTimeout...)
 	serve := []string{"gateway", "--dir", key, "--serve", "other=127.0.0.1:0", "--serve", "third=127.0.0.1:0"}
 	cli.Expect(exitFailed, `may not use keyspace "fourth"`, append(serve, "--serve", "fourth=127.0.0.1:0")...)

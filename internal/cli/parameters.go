@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -32,10 +33,13 @@ func (a *app) configSetCmd() *cobra.Command {
 A cluster that was created before v0.7 has a shard-bytes of 8GiB.
 
 The name quota:PATTERN limits what the matching keyspaces store together; 0 removes it.
-Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/*.`
+Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/*.
+
+The value of permanent replaces the whole list, and '' empties it. Not even a key with admin can
+compact or delete such a keyspace or its tables, and no restore replaces it.`
 	return a.changeCmd(&cobra.Command{
 		Use: "set NAME VALUE", Short: "Change a parameter of the running cluster", Long: help,
-		Example: "  tagma config set view-timeout 2s\n  tagma config set copy-rate 5MiB\n  tagma config set keyspace-quota 8GiB --propose quota.txt\n  tagma config set 'quota:default/tables/orders/*' 100GiB",
+		Example: "  tagma config set view-timeout 2s\n  tagma config set copy-rate 5MiB\n  tagma config set keyspace-quota 8GiB --propose quota.txt\n  tagma config set 'quota:default/tables/orders/*' 100GiB\n  tagma config set permanent 'registry,audit-*'",
 		Args: cobra.MatchAll(args(2, 2, "a name and a value"), func(_ *cobra.Command, given []string) error {
 			if _, ok, err := directory.ParseQuota(given[0], given[1]); ok {
 				return err
@@ -50,6 +54,10 @@ Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/
 			return withTimeUnits(defaults.Set(given[0], given[1]))
 		}),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
+		if given[0] == directory.PermanentName && !protocol.Has(c.Before.Protocol(), protocol.Permanence) {
+			return nil, advice.Refuse("run `tagma upgrade`", "the setting %s needs protocol version %d, and the cluster runs version %d",
+				directory.PermanentName, protocol.Permanence.Since(), c.Before.Protocol())
+		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil
 	})
 }

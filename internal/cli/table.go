@@ -45,7 +45,9 @@ func (a *app) tableCmd() *cobra.Command {
 	})
 	remove.Long = `Delete removes a table, and the nodes return its disk space in the background. It works
 at the quota and on a full disk. If it is interrupted, repeat it with any key that may
-delete the table. It also rolls back an interrupted tagma table create. It spares a table
+delete the table. It needs the admin right, and refuses a permanent table.
+
+It also rolls back an interrupted tagma table create. It spares a table
 that is restored while it runs, and refuses a DynamoDB table that has deletion protection.`
 	remove.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
 	remove.Flags().BoolVar(&a.raw, "raw", false, "ignore the deletion protection of a DynamoDB table")
@@ -78,6 +80,11 @@ func (a *app) tableCreateCmd() *cobra.Command {
 	cmd := a.leaf("create NAME", "Create a table", "orders --route-separator /", func(cmd *cobra.Command, c *client.Client, given []string) (err error) {
 		if o.Shards == 0 && cmd.Flags().Changed("shards") {
 			return usage("choose another number", "a table has 1 to %d shards, not 0", client.MaxShards)
+		}
+		if history.period != 0 {
+			if err := a.checkTableAdmin(cmd.Context(), c, given[0]); err != nil {
+				return err
+			}
 		}
 		if protect {
 			if o.RootPassword, err = a.newPassword(cmd.Context(), kv.Root); err != nil {

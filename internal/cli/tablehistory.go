@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -67,6 +68,8 @@ type historyReport struct {
 	Keeps  string `json:"keeps,omitempty"`  // what results from that, the cluster's setting and the stream
 	Stream string `json:"stream,omitempty"` // what its stream needs
 	Uneven bool   `json:"uneven,omitempty"`
+
+	Permanent bool `json:"permanent,omitempty"` // the operators' setting overrides all periods
 }
 
 // newHistoryReport takes the cluster's setting in milliseconds.
@@ -87,7 +90,9 @@ func newHistoryReport(h client.TableHistory, setting int64) *historyReport {
 
 func (r *historyReport) text() string {
 	text := r.Keeps
-	if r.Keeps == r.Stream {
+	if r.Permanent {
+		text += ", because it is permanent"
+	} else if r.Keeps == r.Stream {
 		text += ", for its stream"
 	} else if r.Period == "default" {
 		text += ", from the setting table-history"
@@ -154,6 +159,15 @@ func (a *app) setHistory(ctx context.Context, t *client.Table, name string, peri
 		forStream = "; it keeps at least " + report.History.Stream + " for its stream"
 	}
 	return a.tell(report, "set the history of table %s to %s%s", name, report.History.Period, forStream)
+}
+
+// checkTableAdmin precedes the creation of a table whose history will be set. It leaves a bad name to that creation.
+func (a *app) checkTableAdmin(ctx context.Context, c *client.Client, name string) error {
+	home, bad := catalog.Home(a.keyspace, name)
+	if bad != nil {
+		return nil
+	}
+	return c.Keyspace(home).ControlPlane().RequireAdmin(ctx)
 }
 
 // setFirstHistory follows the creation of a table, and so must not report that nothing was done.

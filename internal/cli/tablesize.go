@@ -95,6 +95,9 @@ func (a *app) tableDescribeCmd() *cobra.Command {
 			if t.Grows() && len(problems) == 0 { // a shard that has not answered would only be waited for again
 				if h, err := t.History(ctx); err == nil {
 					report.History = newHistoryReport(h, m.view.Policy.History())
+					if home, _ := catalog.Home(a.keyspace, given[0]); m.view.Policy.Permanent.Covers([]byte(home)) {
+						report.History.Keeps, report.History.Permanent = periodText(client.KeepForever), true
+					}
 				} else {
 					problems = append(problems, fmt.Errorf("the history is unknown: %w", err))
 				}

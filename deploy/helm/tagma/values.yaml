@@ -88,7 +88,8 @@ serviceMonitor:
 gateway:
   enabled: false
   replicas: 2
-  # Holds the files of a client directory. The default is RELEASE-client.
+  # Holds the files of a client directory. The default is RELEASE-client. Its key needs the admin right to compact, as
+  # Kubernetes and auto-compaction-retention do, and to manage users: tagma client add --grant KEYSPACE=admin.
   secretName: ""
   # Holds tls.crt, tls.key and ca.crt. The default is RELEASE-gateway-tls.
   tlsSecretName: ""
@@ -103,6 +104,7 @@ gateway:
     # Turns etcd's API off, so that neither ca.crt nor authentication is needed.
     only: false
     # Each holds the files of a client directory whose key applications may use. The default is the gateways' own key.
+    # One of them needs --grant dynamodb=admin to alter and delete tables, and to build indexes.
     secretNames: []
   # The gateway's configuration file. The keys are the flags of `tagma gateway`.
   config:

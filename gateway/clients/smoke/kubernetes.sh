@@ -36,7 +36,7 @@ await() {
 "$binary" demo --dir "$dir/demo" --nodes 8 --group-size 4 --listen 127.0.0.1:0 --console 127.0.0.1:0 --byzantine 2=lie --set remove-liars=off >"$dir/demo.log" 2>&1 &
 demo=$!
 await grep -qsx ready "$dir/demo.log"
-tagma client add --out "$dir/client" --name kubernetes --keyspaces 'k8s,k8s-*' --timeout 1m
+tagma client add --out "$dir/client" --name kubernetes --keyspaces 'k8s,k8s-*' --rights admin --timeout 1m
 "$binary" gateway --dir "$dir/client" --serve k8s=127.0.0.1:0 --serve k8s-events=127.0.0.1:0 \
   --serve k8s-leases=127.0.0.1:0 --serve k8s-pods=127.0.0.1:0 2>"$dir/gateway.log" &
 gateway=$!

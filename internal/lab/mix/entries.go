@@ -90,6 +90,7 @@ var entries = append(applicationEntries(), []entry{
 	{name: entryAgent, list: action, do: (*turn).signWithAgent},
 	{name: "compact", list: action, do: (*turn).compact},
 	{name: "defrag", list: action, do: (*turn).defrag},
+	{name: "permanent", list: action, do: (*turn).keepPermanent, most: 2},
 	{name: "quota", list: action, do: (*turn).quota},
 	{name: "tables", list: action, do: (*turn).changeTables},
 	{name: "find-load", list: action, do: (*turn).findLoad, most: 2},

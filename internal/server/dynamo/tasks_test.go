@@ -101,7 +101,7 @@ func TestBackfillIgnoresThePositionOfAnotherRelease(t *testing.T) {
 	}
 }
 
-// Nobody asks the gateway for the table, and only its last two keys may write to that.
+// Nobody asks the gateway for the table, and only its last two keys may build its index.
 func TestGatewayFindsAKeyThatMayDoTheWork(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -116,8 +116,9 @@ func TestGatewayFindsAKeyThatMayDoTheWork(t *testing.T) {
 	for _, c := range []directory.Client{
 		{Name: "elsewhere", Rights: directory.Write, Keyspaces: []string{w.keyspace + "/tables/other/*"}},
 		{Name: "reader"},
-		{Name: "first", Rights: directory.Write, Keyspaces: []string{w.keyspace + "/tables/items/*"}},
-		{Name: "second", Rights: directory.Write},
+		{Name: "writer", Rights: directory.Write},
+		{Name: "first", Rights: directory.Write | directory.Admin, Keyspaces: []string{w.keyspace + "/tables/items/*"}},
+		{Name: "second", Rights: directory.Write | directory.Admin},
 	} {
 		_, key, err := ed25519.GenerateKey(nil)
 		w.must(err)
@@ -130,9 +131,9 @@ func TestGatewayFindsAKeyThatMayDoTheWork(t *testing.T) {
 	(&gateway{world: w, server: server}).maintain()
 	w.awaitSettled()
 
-	cluster.Submit(operator, &directory.RevokeClient{Key: keys[2], Name: "first"})
+	cluster.Submit(operator, &directory.RevokeClient{Key: keys[3], Name: "first"})
 	testcluster.Until(t, "the key is revoked", func() bool {
-		_, err := clients[2].Keyspace(w.keyspace).Table(t.Context(), "items")
+		_, err := clients[3].Keyspace(w.keyspace).Table(t.Context(), "items")
 		return err != nil
 	})
 	owner.putExpired("expired")

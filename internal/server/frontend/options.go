@@ -32,6 +32,7 @@ type Options struct {
 	MaxMemory         string           // a size such as 1GiB; empty for the default
 	StaleReads        time.Duration    // of both APIs; see gateway.Gateway.AllowStaleReads and CheckStaleReads
 	SlowCall          time.Duration    // see gateway.Gateway.LogSlowCalls
+	Compacts          bool             // the caller compacts each keyspace, for which its key needs admin
 	Gateway           gateway.Options  // Open sets its client, TLS and URLs
 	DynamoDB          DynamoDBOptions
 }
@@ -70,6 +71,23 @@ func (o *Options) checkAccess(ctx context.Context, c *client.Client, s site) err
 			"%s: authentication is disabled, so anyone who can connect would have full access", s.given)
 	}
 	return err
+}
+
+// checkCompaction refuses a key that could never compact a keyspace, whose history would grow until the disks are full.
+// A gateway may start before the nodes, so it passes if they do not answer.
+func (o *Options) checkCompaction(ctx context.Context, c *client.Client, s site) error {
+	if !o.Compacts {
+		return nil
+	}
+	if len(o.Serve) > 0 {
+		c = c.Keyspace(s.keyspace)
+	}
+	err := c.ControlPlane().RequireAdmin(ctx)
+	if !errors.Is(err, client.ErrDenied) {
+		return nil
+	}
+	cause, next := advice.Split(err)
+	return advice.Wrap(err, "leave out that flag, or else "+next, "--auto-compaction-retention needs the admin right: %s", cause)
 }
 
 // limits returns the options that the flags set, after checking the limits.

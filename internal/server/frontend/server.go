@@ -65,6 +65,9 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Server, error) {
 	if err := s.eachSite(func(i int) error { return o.checkAccess(ctx, c, s.sites[i]) }); err != nil {
 		return nil, err
 	}
+	if err := s.eachSite(func(i int) error { return o.checkCompaction(ctx, c, s.sites[i]) }); err != nil {
+		return nil, err
+	}
 	g.Client = c
 	name := ""
 	if secure {

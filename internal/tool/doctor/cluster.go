@@ -193,7 +193,7 @@ func (e *examination) history() string {
 		retained := h.retained()
 		if longest = max(longest, retained); h.Error != "" {
 			unchecked = append(unchecked, h)
-		} else if retained > e.limits.Revisions && !h.Automatic {
+		} else if retained > e.limits.Revisions && !h.Automatic && !h.Permanent {
 			e.found(Problem, e.command("compaction %d --keyspace=%s", h.Revision-e.limits.Revisions/10, shell.Word(h.Name))+"  # deletes older revisions",
 				"%s has %d uncompacted revisions", health.DescribeKeyspace(h.Name), retained)
 		}

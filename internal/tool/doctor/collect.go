@@ -65,6 +65,7 @@ type History struct {
 	Skipped   int64  `json:"skipped,omitempty"`   // revisions in between that restores have jumped over
 	Automatic bool   `json:"automatic,omitempty"` // it is a shard that compacts itself
 	Blocked   bool   `json:"blocked,omitempty"`   // a quota that it shares is reached
+	Permanent bool   `json:"permanent,omitempty"` // it cannot be compacted
 	Error     string `json:"error,omitempty"`
 }
 
@@ -127,7 +128,9 @@ func Collect(ctx context.Context, src Source) Facts {
 		return f
 	}
 	f.AllKeyspaces = complete
-	listing.Go(func() { f.Security.OpenTables = findOpenTables(ctx, src, listed, f.Status.Restores) })
+	parents := tableParents(src, listed, f.Status.Restores)
+	listing.Go(func() { f.Security.OpenTables = findOpenTables(ctx, src, parents) })
+	listing.Go(func() { f.Security.WaitingTables = findWaitingTables(ctx, src, parents) })
 	f.Histories = health.Each(keyspaces, func(k health.Keyspace) History {
 		c := src.Client.Keyspace(k.Name).As(src.User)
 		h, err := readHistory(func(op kv.Op) (kv.Result, error) { return c.Execute(ctx, op) })
@@ -138,6 +141,7 @@ func Collect(ctx context.Context, src Source) Facts {
 		}
 		h.Keyspace, h.Automatic = k, src.compactsItself(ctx, k.Name)
 		h.Blocked = s.Policy.Quotas.Blocking([]byte(k.Name)) != nil
+		h.Permanent = s.Policy.Permanent.Covers([]byte(k.Name))
 		return h
 	})
 	listing.Wait()

@@ -21,9 +21,9 @@ type OpenTables struct {
 	Error    string              `json:"error,omitempty"`  // why they are not known
 }
 
-// findOpenTables checks the keyspaces whose index of tables is among those listed, and src.Keyspace.
+// tableParents returns the keyspaces whose index of tables is among those listed, and src.Keyspace.
 // It leaves out the hidden ones, whose reads would only time out.
-func findOpenTables(ctx context.Context, src Source, listed []health.Keyspace, hidden []health.Restore) []OpenTables {
+func tableParents(src Source, listed []health.Keyspace, hidden []health.Restore) []string {
 	parents := []string{cmp.Or(src.Keyspace, client.DefaultKeyspace)}
 	for _, k := range listed {
 		if parent, ok := strings.CutSuffix(k.Name, catalog.IndexSuffix); ok && parent != "" {
@@ -32,7 +32,11 @@ func findOpenTables(ctx context.Context, src Source, listed []health.Keyspace, h
 	}
 	parents = slices.DeleteFunc(parents, func(name string) bool { return slices.Contains(hidden, health.Restore(name)) })
 	slices.Sort(parents)
-	found := health.Each(slices.Compact(parents), func(keyspace string) OpenTables {
+	return slices.Compact(parents)
+}
+
+func findOpenTables(ctx context.Context, src Source, parents []string) []OpenTables {
+	found := health.Each(parents, func(keyspace string) OpenTables {
 		x, c := OpenTables{Keyspace: keyspace}, src.Client.Keyspace(keyspace)
 		result, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
 		if status, _ := result.Reply.(kv.AccessReply); status.Enabled {

@@ -41,6 +41,10 @@ func (e *examination) fullKeyspaces() {
 		full := e.KeyspaceQuota > 0 && h.Bytes >= e.KeyspaceQuota && h.Revision > 0 // a shard that has split has no revision
 		home, inTable := shard.HomeOf(h.Name)
 		switch hasHistory := inTable && home != h.Name && h.retained() > 0; {
+		case h.Permanent && full:
+			e.found(Problem, e.command("config set keyspace-quota SIZE"),
+				"%s has reached its quota of %s, and is permanent, so only a higher quota lets it grow", health.DescribeKeyspace(h.Name), health.Bytes(e.KeyspaceQuota))
+		case h.Permanent: // the finding about a shared quota says to raise it
 		case hasHistory && (full || h.Blocked) && !named[home]:
 			named[home] = true
 			severity := Note

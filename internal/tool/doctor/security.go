@@ -25,6 +25,8 @@ type Security struct {
 	Audits map[int]control.Audit `json:"audits,omitempty"` // by the nodes that have answered
 
 	OpenTables []OpenTables `json:"open_tables,omitempty"` // by keyspace
+
+	WaitingTables []WaitingTables `json:"waiting_tables,omitempty"` // by keyspace
 }
 
 func securityOf(src Source, audits map[int]control.Audit) Security {
@@ -73,6 +75,7 @@ func (e *examination) admins() {
 func (e *examination) security() string {
 	x := e.Security
 	e.openTables()
+	e.waitingTables()
 	if e.Demo {
 		return "the production checklist does not apply to a demo cluster"
 	}

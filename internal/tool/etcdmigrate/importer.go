@@ -111,6 +111,9 @@ func (im *Importer) prepare(ctx context.Context, s *Snapshot, floor int64) (h *h
 	if err := im.resumeLogin(ctx, s); err != nil {
 		return nil, 0, err
 	}
+	if err := im.target.ControlPlane().RequireErase(ctx); err != nil { // leases precede the first kv.Replay
+		return nil, 0, err
+	}
 	at, err := im.findResumePoint(ctx, h)
 	if err != nil {
 		return nil, 0, err

@@ -198,6 +198,7 @@ func changeOperators(x *directory.ChangeOperators) entry {
 
 func configure() entry {
 	e := policyChange()
+	e.check = func(_ context.Context, p health.Preview) error { return p.CheckPermanent() }
 	e.impact = func(ctx context.Context, i *health.Impact, p health.Preview) {
 		i.CompareSettings(ctx, p.Before, p.After)
 	}

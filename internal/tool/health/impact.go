@@ -51,6 +51,7 @@ func (i *Impact) HandOver(p Preview, from, to uint64) {
 
 // CompareSettings describes a change of the settings that bear on placement or end logins.
 func (i *Impact) CompareSettings(ctx context.Context, before, after *directory.Snapshot) {
+	i.comparePermanent(before.Policy.Permanent, after.Policy.Permanent)
 	if was, is := before.Policy.Settings, after.Policy.Settings; is.Rebalance > was.Rebalance || is.Tolerance != was.Tolerance {
 		i.Forecast(ctx, before, after)
 	} else if is.Rebalance < was.Rebalance {

@@ -33,6 +33,11 @@ func (s *Store) Describe(ctx context.Context, name string) (*schema.Table, error
 // Create makes a table. It first finishes the deletion of an earlier one of that name.
 func (s *Store) Create(ctx context.Context, definition *schema.Table) error {
 	stored, retry := storedName(definition.Name), newRetries()
+	if len(definition.Streams) > 0 { // a stream holds the table's history
+		if err := s.checkAdmin(ctx, stored); err != nil {
+			return err
+		}
+	}
 	const steps = 3 // without a rival: delete, create, publish
 	for step := 1; ; step++ {
 		t, err := s.open(ctx, stored)
@@ -40,7 +45,9 @@ func (s *Store) Create(ctx context.Context, definition *schema.Table) error {
 		case err == nil && !t.Schema.Deleting:
 			return apierr.New(apierr.InUse, "Table already exists: %s", definition.Name)
 		case err == nil, errors.Is(err, errHalfDeleted):
-			err = s.finishDeletion(ctx, t)
+			if err = s.checkDeletion(ctx, stored); err == nil {
+				err = s.finishDeletion(ctx, t)
+			}
 		case errors.Is(err, errNoSchema):
 			var won bool
 			if won, err = s.publish(ctx, t.rows, definition); won {
@@ -136,6 +143,9 @@ func (s *Store) Delete(ctx context.Context, name string) (*schema.Table, error) 
 	t, err := s.alter(ctx, name, func(next *schema.Table) error {
 		if next.Protected {
 			return apierr.Invalid("Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first.")
+		}
+		if err := s.checkDeletion(ctx, storedName(name)); err != nil { // the mark alone would hide the table
+			return err
 		}
 		next.Deleting, last = true, next
 		return nil

@@ -43,6 +43,8 @@
 // has a lock, which only saves work: any number of gateways may run it at once. A task saves its position after each page, and another gateway
 // goes on from there. A restore may undo a page's writes, so the task that builds an index checks for one before it saves (indexes.go).
 //
+// Sweeps need a key with write, and the other tasks one with admin (admin.go).
+//
 // A task goes through its table shard by shard (package shardwalk), so a page costs the same however many shards there are.
 // One round of visits serves all keys of a gateway (rounds.go).
 package store

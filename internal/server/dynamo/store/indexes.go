@@ -38,6 +38,11 @@ func (s *Store) changeIndexes(ctx context.Context, stored string) error {
 			}
 			return nil
 		}
+		if last == nil {
+			if err := s.mayTakeOver(ctx, k.table); err != nil {
+				return err
+			}
+		}
 		switch err := k.step(ctx, last == nil); {
 		case errors.Is(err, errStartOver):
 			if retry.wait(ctx) != nil {

@@ -105,6 +105,9 @@ func (s *Store) launch(ctx context.Context, stored, name string, task func(ctx c
 func (s *Store) visit(ctx context.Context, stored string) error {
 	t, err := s.refresh(ctx, stored)
 	if errors.Is(err, errHalfDeleted) || (err == nil && t.Schema.Deleting) {
+		if err := s.mayTakeOver(ctx, t); err != nil {
+			return err
+		}
 		return s.finishDeletion(ctx, t)
 	} else if err != nil {
 		return err

@@ -74,6 +74,12 @@ func (s *Store) followGenerations(ctx context.Context, stored string) error {
 	if err != nil || t.Schema.Deleting {
 		return err
 	}
+	last := t.surveys.latest(t.Schema)
+	if knownChange := last != nil && last.changed; knownChange || t.Schema.IndexesVerified() { // a survey would be wasted
+		if err := s.mayTakeOver(ctx, t); err != nil {
+			return err
+		}
+	}
 	outdated, err := s.storeGenerations(ctx, t)
 	if outdated && err == nil {
 		s.tasks.request(stored)

@@ -56,6 +56,7 @@ type handle struct {
 	counts    tableCounts
 	surveys   surveys
 	lossUnder atomic.Pointer[schema.Table] // the schema of the last NoteLoss
+	denied    atomic.Bool                  // see mayTakeOver
 	// periodChecked says that no shard has had too short a period for the stream; see restorePeriod.
 	periodChecked atomic.Bool
 }

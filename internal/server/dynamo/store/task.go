@@ -69,24 +69,33 @@ func (s *Store) openTask(ctx context.Context, stored, name string) (*task, error
 
 // lock takes or renews the lock.
 func (k *task) lock(ctx context.Context) error {
-	now, err := k.store.now(ctx, k.table)
+	now, revision, err := k.freeLock(ctx)
 	if err != nil {
 		return err
 	}
+	k.renewed = time.Now()
+	k.lockedAt, err = k.replace(ctx, k.lockRow, revision, mustJSON(lock{k.store.owner, now.Add(lockTicks * k.store.Tick).UnixMilli()}))
+	return err
+}
+
+// freeLock returns the cluster's time and the revision of the lock's row. It fails with errLocked while another Store holds the lock.
+func (k *task) freeLock(ctx context.Context) (now time.Time, revision int64, _ error) {
+	now, err := k.store.now(ctx, k.table)
+	if err != nil {
+		return now, 0, err
+	}
 	pair, _, err := k.table.rows.Get(ctx, k.lockRow)
 	if err != nil {
-		return err
+		return now, 0, err
 	}
 	var held lock
 	term := lockTicks * k.store.Tick
 	if json.Unmarshal(pair.Value, &held) == nil && held.Owner != k.store.owner {
 		if left := time.UnixMilli(held.Until).Sub(now); left > 0 && left < 2*term { // more is left only after a clock was wrong
-			return errLocked
+			return now, 0, errLocked
 		}
 	}
-	k.renewed = time.Now()
-	k.lockedAt, err = k.replace(ctx, k.lockRow, pair.Mod, mustJSON(lock{k.store.owner, now.Add(term).UnixMilli()}))
-	return err
+	return now, pair.Mod, nil
 }
 
 // keepLock renews the lock once a third of its term has passed. It may be called concurrently.
