@@ -1,5 +1,5 @@
 // Package mix runs applications, operator commands and faults at the same time against real
-// processes, and has package model judge what they see. It uses only the public Go client and the
+// processes, and has package model judge what they see. It uses only the public Go packages and the
 // command line, so it can test a released binary too. The applications are those of package apps, for which
 // harness.go starts gateways and adds keys.
 //

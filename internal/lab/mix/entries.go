@@ -103,6 +103,7 @@ var entries = append(applicationEntries(), []entry{
 	{name: "restore-table", list: action, do: (*turn).restoreTable},
 	{name: "restore-cluster", list: action, do: (*turn).restoreCluster, most: 2, late: true},
 	{name: entryRecover, list: action, do: (*turn).recoverGroups},
+	{name: entryUpgrade, list: action, do: (*turn).upgrade, most: 4, once: true},
 
 	{name: "kill", list: fault, layers: processes, do: (*turn).kill},
 	{name: "pause", list: fault, layers: processes, do: (*turn).pause},

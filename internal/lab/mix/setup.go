@@ -64,6 +64,11 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 	if err := launch.Init(ctx, cmp.Or(r.FirstRelease, r.Binary), r.path(firstCluster), addresses, flags...); err != nil {
 		return nil, err
 	}
+	if r.has(entryUpgrade) {
+		if err := foundAtPreviousProtocol(r.path(firstCluster)); err != nil {
+			return nil, err
+		}
+	}
 	if err := copyDir(r.path(appDir), r.path(firstCluster, "client")); err != nil {
 		return nil, err
 	}
