@@ -26,8 +26,9 @@ binary supports. Without --yes or --machine it changes nothing.
 First replace the binary of every node, one node at a time. Then run upgrade
 --yes to enable the newest version that all nodes support. This needs every
 node that has a seat, and does not interrupt clients. It cannot be undone:
-older binaries refuse the data directories afterwards. They cannot take backups
-either, and older clients and gateways may stop working, so replace those first.
+older binaries refuse the data directories afterwards. Nodes also refuse the
+programs, gateways and scheduled backups of older releases, so replace those
+first. The nodes' logs name the keys that they use.
 
 A custom state machine may have versions of its own. Once every node runs a
 program that has version N, upgrade --machine N enables it in the same way.

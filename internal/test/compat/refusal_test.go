@@ -16,7 +16,7 @@ import (
 const refusalOfRelease = "the nodes refuse key"
 
 // TestUpgradeRefusesTheReleasedPrograms enables the newest protocol beside a watch and a gateway of the release.
-// They and its commands must fail without changing anything. Their timeout is longer than the test may take.
+// They and its commands must fail without changing anything. All but one have a timeout that is longer than the test may take.
 func TestUpgradeRefusesTheReleasedPrograms(t *testing.T) {
 	t.Parallel()
 	released := NewestRelease.Binary(t)
@@ -28,8 +28,6 @@ func TestUpgradeRefusesTheReleasedPrograms(t *testing.T) {
 	watch := old.Start("watch", "k", "--rev", "1")
 	watch.Stdout.Find("befor")
 	testcluster.Until(t, "a node to name the old program", func() bool { return strings.Contains(c.Node(0).Log(), "serving a program of an older release") })
-	operator := filepath.Join(t.TempDir(), "operator") // this build stores what the release cannot read
-	check(t, os.CopyFS(operator, os.DirFS(filepath.Join(c.Dir, "operator"))))
 	current := connect(t, c.Dir, "default")
 	equal(t, pairs(t, current, kv.Range{Interval: everything}), "k=before")
 
@@ -42,7 +40,8 @@ func TestUpgradeRefusesTheReleasedPrograms(t *testing.T) {
 		t.Errorf("a put through the release's gateway gives %v", err)
 	}
 	backup := filepath.Join(t.TempDir(), "backup")
-	old.Expect(1, "", "backup", backup, "--dir", operator, "--timeout", "5s") // an operator's key may be about to be admitted, so it waits
+	old.Expect(1, refusalOfRelease, "backup", backup, "--dir", c.Dir)
+	old.Expect(1, "", "config", "set", "login-ttl", "1h", "--dir", c.Dir, "--timeout", "3s") // it waits for an operator's key to be admitted
 	if _, err := os.Stat(backup); !os.IsNotExist(err) {
 		t.Errorf("the refused backup has left a directory: %v", err)
 	}

@@ -26,7 +26,7 @@ type Upgrade struct {
 }
 
 // olderTools names what stops working with an upgrade: a binary cannot read a state of a version that it lacks.
-const olderTools = "older binaries cannot take, verify or restore backups of the new version, so scheduled backups need this binary; clients and gateways of the previous release may stop working"
+const olderTools = "older binaries cannot take, verify or restore backups of the new version, so scheduled backups need this binary; nodes of that version refuse the clients and gateways of the previous release"
 
 // NewUpgrade starts from a view of the directory, so that it can report without a quorum.
 func NewUpgrade(conn *admin.Conn, view *directory.Snapshot, o Options) *Upgrade {
