@@ -44,7 +44,7 @@ package node
 //   - Starting and joining: run.go, node.go, cluster.go, join.go, register.go, startup.go, listen.go.
 //   - Checks before a node takes part: guard.go, duplicate.go, versions.go, served.go, trust.go, descriptors.go.
 //   - The loop and its groups: loop.go, driver.go, replica.go, worker.go, readworkers.go, clock.go.
-//   - Peers and their keys: peers.go, admission.go, standing.go, rediscover.go, relocate.go, renew.go, lineage.go.
+//   - Peers and their keys: peers.go, admission.go, outdated.go, standing.go, rediscover.go, relocate.go, renew.go, lineage.go.
 //   - Clients and their load: scheduler.go, signatures.go, callers.go, subscribers.go, limits.go, cpuprobe.go.
 //   - The disk: datadir.go, disk.go, store.go, truncation.go, migrate.go, stall.go.
 //   - Corruption: damage.go, scrub*.go, walrepair.go, divergence.go.
