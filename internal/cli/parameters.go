@@ -82,6 +82,7 @@ func (a *app) configLsCmd() *cobra.Command {
 				settings = append(settings, q.Setting())
 			}
 			if v.Redacted {
+				settings = slices.DeleteFunc(settings, func(s directory.Setting) bool { return s.Name == directory.PermanentName })
 				a.notice("this key is confined, so the settings that name keyspaces are left out; give --dir an operator's directory to see them")
 			}
 			for _, s := range settings {

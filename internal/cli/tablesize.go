@@ -93,13 +93,15 @@ func (a *app) tableDescribeCmd() *cobra.Command {
 		return a.withTableMeter(ctx, c, a.timeout, func(m tableMeter) error {
 			report, problems := m.measure(ctx, a.keyspace, given[0], t, key)
 			if t.Grows() && len(problems) == 0 { // a shard that has not answered would only be waited for again
-				if h, err := t.History(ctx); err == nil {
+				home, _ := catalog.Home(a.keyspace, given[0])
+				permanent, unknown := m.view.conn.Permanent(ctx, m.view.Snapshot, home)
+				if h, err := t.History(ctx); err == nil && unknown == nil {
 					report.History = newHistoryReport(h, m.view.Policy.History())
-					if home, _ := catalog.Home(a.keyspace, given[0]); m.view.Policy.Permanent.Covers([]byte(home)) {
+					if permanent {
 						report.History.Keeps, report.History.Permanent = periodText(client.KeepForever), true
 					}
 				} else {
-					problems = append(problems, fmt.Errorf("the history is unknown: %w", err))
+					problems = append(problems, fmt.Errorf("the history is unknown: %w", cmp.Or(err, unknown)))
 				}
 			}
 			var incomplete error

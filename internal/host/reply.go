@@ -178,12 +178,16 @@ func isUsageQuery(q *message.Read) bool {
 	return bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) && len(q.Ops) == 1 && bytes.HasPrefix(q.Ops[0], []byte(control.UsageQuery))
 }
 
-// spaceReport answers a control.UsageQuery, QuotaQuery or DefragQuery from this replica's state, and anything else with nil.
+// spaceReport answers a control.UsageQuery, QuotaQuery, PermanentQuery or DefragQuery
+// from this replica's state, and anything else with nil.
 func (h *Host) spaceReport(client auth.PublicKey, op []byte) []byte {
 	if keyspace, ok := bytes.CutPrefix(op, []byte(control.QuotaQuery)); ok && h.replica != nil {
 		if q := h.exec.BlockingQuota(client, keyspace); q != nil {
 			return codec.Encode(q)
 		}
+	}
+	if keyspace, ok := bytes.CutPrefix(op, []byte(control.PermanentQuery)); ok && h.replica != nil {
+		return h.exec.Permanence(client, keyspace)
 	}
 	if keyspace, ok := bytes.CutPrefix(op, []byte(control.DefragQuery)); ok && h.replica != nil {
 		if _, allowed := h.exec.Usage(client, keyspace); allowed {

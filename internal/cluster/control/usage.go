@@ -10,6 +10,10 @@ const (
 	UsageQuery = "tagma space 1\x00"
 	// QuotaQuery likewise asks for a directory.Quota that the keyspace has reached. It is refused if there is none.
 	QuotaQuery = "tagma quota 1\x00"
+	// PermanentQuery likewise asks whether the keyspace is permanent, which a confined key cannot read in the directory.
+	PermanentQuery = "tagma permanent 1\x00"
+	// IsPermanent and NotPermanent are its answers.
+	IsPermanent, NotPermanent = "permanent", "not permanent"
 	// DefragQuery likewise asks whether the keyspace's last defragmentation lacked disk space. Releases before v0.7 refuse it.
 	DefragQuery = "tagma defrag 1\x00"
 	// DefragNoSpace and DefragHadSpace are its answers.

@@ -55,6 +55,7 @@ func counterpart(key string) string { return string([]byte{key[0] ^ redactionBit
 
 // publicValue returns what every client may read of a row. It lists what is public, so that
 // a new kind of row, or a new field of the policy, is private until somebody adds it here.
+// A row that is not listed reaches Snapshot.With as a deleted one.
 func publicValue(r Row) []byte {
 	if r.Value == nil {
 		return nil
@@ -71,6 +72,8 @@ func publicValue(r Row) []byte {
 		if x := (PolicyExtension{Logins: decodeExtension(r.Value).Logins}); x.Extended() {
 			return codec.Encode(&x)
 		}
+	case permanentRow[0]:
+		return codec.Encode(new(Permanent))
 	case 'k':
 		use := decodeRow[KeyUse](r.Value)
 		return codec.Encode(&KeyUse{Role: use.Role, Node: use.Node, Retired: use.Retired})

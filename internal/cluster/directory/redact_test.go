@@ -90,6 +90,7 @@ func TestConfinedClientVerifiesTheDirectoryWithoutNames(t *testing.T) {
 		func() {},
 		func() { f.run(&directory.Configure{Name: "login-ttl", Value: "1h"}) },
 		func() { f.nameEverywhere(hidden + "-later") },
+		func() { f.run(&directory.Configure{Name: directory.PermanentName, Value: hidden + "-permanent"}) },
 		finishTask,
 		func() { f.run(&directory.RevokeClient{Key: neighbour.Key, Name: neighbour.Name}) },
 	} {
@@ -103,7 +104,8 @@ func TestConfinedClientVerifiesTheDirectoryWithoutNames(t *testing.T) {
 		if at := bytes.Index(received, []byte(hidden)); at >= 0 {
 			t.Fatalf("step %d: the tenant has received %q", step, received[at:at+20])
 		}
-		want, have := f.source.Policy, c.Policy
+		want, have := *f.source.Policy, c.Policy
+		want.Permanent = ""
 		if !c.Redacted || c.Version != f.source.Version || !reflect.DeepEqual(have.Clients, []directory.Client{*want.Client(tenant.Key)}) {
 			t.Fatalf("step %d: version %d of %d, clients %v", step, c.Version, f.source.Version, have.Clients)
 		}

@@ -246,6 +246,17 @@ func (x *Executor) Usage(client auth.PublicKey, keyspace []byte) (control.UsageR
 	return control.UsageReport{Bytes: k.Bytes, DiskBytes: x.state.Rows.DiskBytes(k.Hash), QuotaBytes: quota, Executed: int64(x.state.Seq)}, true
 }
 
+// Permanence answers a client's control.PermanentQuery, or returns nil.
+func (x *Executor) Permanence(client auth.PublicKey, keyspace []byte) []byte {
+	switch s := x.Control(); {
+	case s == nil || !s.Policy.Client(client).May(keyspace, 0):
+		return nil
+	case s.Policy.Permanent.Covers(keyspace):
+		return []byte(control.IsPermanent)
+	}
+	return []byte(control.NotPermanent)
+}
+
 // BlockingQuota answers a client's control.QuotaQuery, or returns nil.
 func (x *Executor) BlockingQuota(client auth.PublicKey, keyspace []byte) *directory.Quota {
 	if s := x.Control(); s != nil && s.Policy.Client(client).May(keyspace, 0) {

@@ -57,6 +57,21 @@ func (c *Conn) Keyspace(ctx context.Context, group uint64, name []byte) (control
 	return page.Keyspaces[0], nil
 }
 
+// Permanent reports whether a keyspace that the key may read is permanent. A redacted
+// directory does not say, so it then believes f+1 members of the keyspace's group.
+func (c *Conn) Permanent(ctx context.Context, s *directory.Snapshot, name string) (bool, error) {
+	if !s.Redacted {
+		return s.Policy.Permanent.Covers([]byte(name)), nil
+	}
+	ctx, cancel := c.bound(ctx)
+	defer cancel()
+	answer := c.Group(s.Owner([]byte(name)).ID).ControlPlane().Query(ctx, []byte(control.PermanentQuery+name))
+	if answer == nil {
+		return false, client.Refuse("try again, or use an operator's directory", "too few replicas have said whether keyspace %q is permanent", name)
+	}
+	return string(answer) == control.IsPermanent, nil
+}
+
 // Restore has a group execute a control.Restore or Stage. A refusal is only in the result.
 func (c *Conn) Restore(ctx context.Context, group uint64, op control.Op) (r control.RestoreResult, _ error) {
 	raw, err := c.Order(ctx, group, op)

@@ -28,7 +28,7 @@ import (
 )
 
 // hiddenName matches the names of the other tenant.
-var hiddenName = regexp.MustCompile(`hidden-(client|revoked|data|prefix|quota|deleted|restored)`)
+var hiddenName = regexp.MustCompile(`hidden-(client|revoked|data|prefix|quota|permanent|deleted|restored)`)
 
 // sharedCluster has a tenant that is confined to the keyspace "own", beside another.
 type sharedCluster struct {
@@ -61,6 +61,7 @@ func startSharedCluster(t *testing.T) *sharedCluster {
 		&directory.PutClient{Client: directory.Client{Key: revoked, Name: "hidden-revoked"}},
 		&directory.RevokeClient{Key: revoked, Name: "hidden-revoked"},
 		&directory.Configure{Name: directory.QuotaSetting + "hidden-quota*", Value: "1GiB"},
+		&directory.Configure{Name: directory.PermanentName, Value: "hidden-permanent,own"},
 		&directory.RunTask{Kind: directory.DeleteKeyspace, Keyspace: []byte("hidden-deleted")},
 		&directory.RestoreKeyspaces{Target: []byte("hidden-restored"), Source: []byte("hidden-restored")},
 	} {
@@ -164,6 +165,12 @@ func TestConfinedKeyLearnsItsOwnRights(t *testing.T) {
 	s, err := conn.Directory(ctx)
 	if must(t, err); !s.Redacted || !reflect.DeepEqual(s.Policy.Clients, []directory.Client{c.tenant}) {
 		t.Errorf("the tenant sees the clients %v", s.Policy.Clients)
+	}
+	if permanent, err := conn.Permanent(ctx, s, "own"); err != nil || !permanent {
+		t.Errorf("the tenant's keyspace is not said to be permanent: %v", err)
+	}
+	if _, err := conn.Permanent(ctx, s, "hidden-permanent"); err == nil {
+		t.Error("the tenant is told whether another keyspace is permanent")
 	}
 	c.operator.Remember(o.Dir)
 	wantNoHiddenNames(t, o.Dir)

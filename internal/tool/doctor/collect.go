@@ -141,7 +141,9 @@ func Collect(ctx context.Context, src Source) Facts {
 		}
 		h.Keyspace, h.Automatic = k, src.compactsItself(ctx, k.Name)
 		h.Blocked = s.Policy.Quotas.Blocking([]byte(k.Name)) != nil
-		h.Permanent = s.Policy.Permanent.Covers([]byte(k.Name))
+		if h.Permanent, err = src.Conn.Permanent(ctx, s, k.Name); err != nil {
+			return History{Keyspace: k, Error: health.OneLine(err.Error())}
+		}
 		return h
 	})
 	listing.Wait()
