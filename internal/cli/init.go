@@ -141,6 +141,11 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 	}
 	if operator := filepath.Join(dir, "operator"); g.Recovered == nil {
 		fmt.Fprintf(a.out, "applications use %s; keep %s offline\n", filepath.Join(dir, "client"), operator)
+		organisations, err := founding.OrganisationAdvice(g)
+		if err != nil {
+			return err
+		}
+		fmt.Fprint(a.err, organisations)
 	} else if files.HasKey(operator) { // applications and operators keep their directories
 		fmt.Fprintf(a.out, "%s has the same key as the old operator directory; keep it offline, or delete it later\n", operator)
 	}

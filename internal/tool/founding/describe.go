@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -107,7 +108,7 @@ func describe(g *client.Genesis, note func(auth.PublicKey) string) (string, erro
 	if g.Demo {
 		text.WriteString("WARNING: this is a demo cluster, whose nodes may be told to misbehave\n")
 	}
-	return text.String() + concentrationWarning(f) + "cluster ID " + ClusterID(g) + "\n", nil
+	return text.String() + organisationAdvice(f) + "cluster ID " + ClusterID(g) + "\n", nil
 }
 
 // DescribeSuccession says what a restored or recovered cluster means for applications.
@@ -125,6 +126,26 @@ func DescribeSuccession(s *node.Salvaged) string {
 		text += "the new client keys are spares, for applications that have lost their directories; once the cluster runs, `tagma client ls` prints the commands that revoke those which you do not need\n"
 	}
 	return text + "if this is only a test or a copy, delete it and repeat the command with --rehearsal, or it may capture applications during an outage"
+}
+
+// OrganisationAdvice returns the lines that say what the organisations of a genesis are not protected against.
+func OrganisationAdvice(g *client.Genesis) (string, error) {
+	f, err := files.Founding(g)
+	if err != nil {
+		return "", err
+	}
+	return organisationAdvice(f), nil
+}
+
+func organisationAdvice(f *directory.Founding) string {
+	names := map[string]bool{}
+	for _, n := range f.Nodes {
+		names[n.Organisation] = true
+	}
+	if advice := health.OrganisationAdvice(len(names)); advice != "" && !names[""] {
+		return concentrationWarning(f) + "note: " + advice + "\n"
+	}
+	return concentrationWarning(f)
 }
 
 // concentrationWarning names an organisation that could break a group on its own.

@@ -64,6 +64,8 @@ type Report struct {
 	Hosts   []Domain `json:"hosts"`      // the hosts in the addresses of the nodes, likewise
 	Summary []string `json:"summary"`    // the lines that say what is down, and what the cluster survives
 
+	Organisations []Domain `json:"organisations,omitempty"` // those that run the nodes, with what the cluster survives
+
 	ZoneAdvice string `json:"zone_advice,omitempty"` // the next step if a zone's outage is not survived, unless only liars cause that
 
 	Liars []Liar `json:"liars"` // the nodes that are convicted or accused of lying, even without a replica, by ascending ID

@@ -145,9 +145,12 @@ func (r Report) Faultless() Report {
 // summarize says what is down in the whole cluster, and what it survives.
 func (r *Report) summarize() {
 	r.Down, r.Zones = r.DownNodes(), r.Domains(ByZone)
-	r.Hosts = r.Domains(ByHost)
+	r.Hosts, r.Organisations = r.Domains(ByHost), r.Domains(ByOrganisation)
 	r.Healthy = r.Healthy && !r.weakenedByEvictions() && !r.lacksEvictedHost()
 	r.Summary = append(r.Summary, r.describeDown()...)
+	if r.judgesOrganisations() {
+		r.Summary = append(r.Summary, r.describeOrganisations())
+	}
 	if r.judgesZones() {
 		r.Summary = append(r.Summary, r.describeOutage(ByZone, r.Zones), r.describeCompromise(ByZone, r.Zones))
 	}
