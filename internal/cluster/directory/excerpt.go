@@ -24,7 +24,7 @@ func (c *Copy) ShowsNamesTo(reader auth.PublicKey) bool {
 	if x := c.Policy.Client(reader); x != nil {
 		return !x.Confined()
 	}
-	return c.Key(reader).Role == NodeKey || c.Head.IsOperator(reader)
+	return c.NodeOf(reader) != nil || c.Head.IsOperator(reader)
 }
 
 func (x Excerpt) withholds(key string) bool {
