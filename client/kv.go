@@ -52,7 +52,7 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 // isIndexable reports whether replicas can answer a read-only operation as they would have after an earlier slot.
 func isIndexable(op kv.Op) bool {
 	switch op := op.(type) {
-	case kv.Range, kv.Txn, kv.Barrier:
+	case kv.Range, kv.Txn, kv.Barrier, kv.Versions:
 		return true
 	case kv.Access:
 		return op.Do == kv.AccessStatus

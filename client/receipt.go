@@ -40,10 +40,14 @@ type Receipt struct {
 	Group    uint64    // that certified it
 	Epoch    uint64    // of that group
 
-	Range *kv.Range // nil for a receipt from ReadVerified
+	Range *kv.Range // nil for a receipt from ReadVerified or KeyHistoryVerified
 	Reply kv.RangeReply
+	// Writers has the writer of each of Reply.KVs, or nil for a version from before protocol version 9.
+	Writers []*kv.Writer
 
-	Table *ReceiptTable // nil unless Range was read from a table that grows
+	History *KeyHistory // nil unless the receipt is from KeyHistoryVerified
+
+	Table *ReceiptTable // nil unless Range or History was read from a table that grows
 
 	Call   machine.Call // of ReadVerified, as the receipt's author chose it
 	Result []byte
@@ -181,7 +185,7 @@ func replayReceipt(trusted *proof.Trust, e *proof.Receipt, m machine.Reader, sha
 			err = errors.New("it has a page that the read does not use")
 		}
 	}()
-	next := func(op []byte) (read proof.Read, err error) {
+	next := func(m machine.Reader, op []byte) (read proof.Read, err error) {
 		if used == len(e.Pages) {
 			return read, errors.New("a page is missing")
 		}
@@ -209,29 +213,12 @@ func replayReceipt(trusted *proof.Trust, e *proof.Receipt, m machine.Reader, sha
 		return read, nil
 	}
 	if !e.Paged {
-		read, err := next(e.Query.Op)
+		read, err := next(m, e.Query.Op)
 		r.Call, r.Result = e.Query.Call(0), read.Result
 		r.Call.MachineVersion = read.MachineVersion
 		return r, err
 	}
-	decoded, err := kv.DecodeOp(e.Query.Op)
-	op, ok := decoded.(kv.Range)
-	if r.Range = &op; err != nil || !ok {
-		return nil, errors.New("its operation is not a range")
-	}
-	if q := e.Query; q.Principal != [32]byte{} || q.Limits != (machine.Limits{}) || q.Delegate {
-		return nil, errors.New("its range names a reader or limits")
-	}
-	read := func(_ context.Context, op kv.Range, _, _ bool) (kv.RangeReply, int64, error) {
-		if shards != nil {
-			return pageOf(next(kv.InShard{Op: op}.Encode()))
-		}
-		return pageOf(next(op.Encode()))
-	}
-	return r, pageReader(read).pages(context.Background(), op, 0, func(page kv.RangeReply, _ int64) error {
-		r.Reply.KVs, r.Reply.Count, r.Reply.More = append(r.Reply.KVs, page.KVs...), r.Reply.Count+page.Count, page.More
-		return nil
-	})
+	return r, pageReplay{verify: next, store: m, inShard: shards != nil}.fill(r, &e.Query)
 }
 
 // signers names the epoch that has certified a page.
@@ -296,7 +283,7 @@ func (w *receiptWriter) encode(g *Genesis, m machine.Reader, op []byte, paged bo
 	if err != nil {
 		return nil, err
 	}
-	if home, ok := shard.HomeOf(r.Keyspace); ok && home != r.Keyspace && r.Range != nil && r.Reply.Count == 0 {
+	if home, ok := shard.HomeOf(r.Keyspace); ok && home != r.Keyspace && r.showsAbsence() {
 		return nil, tableError(ErrTableArgument, "read it through a table that grows (see `tagma table upgrade`), or without a receipt",
 			"nothing was found, and the receipt of one shard cannot prove absence from a table")
 	}

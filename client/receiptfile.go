@@ -30,19 +30,20 @@ type receiptEnvelope struct {
 
 type receiptFile struct {
 	receiptEnvelope
-	Table     *receiptTable `json:"table,omitempty"`
-	Keyspace  receiptBytes  `json:"keyspace"`
-	Revision  int64         `json:"revision"`
-	Time      time.Time     `json:"time"`
-	Group     uint64        `json:"group"`
-	Epoch     uint64        `json:"epoch"`
-	Range     *receiptRange `json:"range,omitempty"`
-	KVs       []receiptKV   `json:"kvs,omitempty"`
-	Count     int64         `json:"count,omitempty"`
-	More      bool          `json:"more,omitempty"`
-	Operation receiptBytes  `json:"operation,omitempty"`
-	Result    receiptBytes  `json:"result,omitempty"`
-	Proof     []byte        `json:"proof,omitempty"` // hides the envelope's, to come last
+	Table     *receiptTable   `json:"table,omitempty"`
+	Keyspace  receiptBytes    `json:"keyspace"`
+	Revision  int64           `json:"revision"`
+	Time      time.Time       `json:"time"`
+	Group     uint64          `json:"group"`
+	Epoch     uint64          `json:"epoch"`
+	Range     *receiptRange   `json:"range,omitempty"`
+	KVs       []receiptKV     `json:"kvs,omitempty"`
+	Count     int64           `json:"count,omitempty"`
+	More      bool            `json:"more,omitempty"`
+	History   *receiptHistory `json:"history,omitempty"`
+	Operation receiptBytes    `json:"operation,omitempty"`
+	Result    receiptBytes    `json:"result,omitempty"`
+	Proof     []byte          `json:"proof,omitempty"` // hides the envelope's, to come last
 }
 
 // receiptTable has no time, so that tools which rewrite times need no exception for it.
@@ -69,12 +70,62 @@ type receiptRange struct {
 }
 
 type receiptKV struct {
-	Key     receiptBytes `json:"key"`
-	Value   receiptBytes `json:"value,omitempty"`
-	Create  int64        `json:"create_revision"`
-	Mod     int64        `json:"mod_revision"`
-	Version int64        `json:"version"`
-	Lease   int64        `json:"lease,omitempty,string"`
+	Key     receiptBytes   `json:"key"`
+	Value   receiptBytes   `json:"value,omitempty"`
+	Create  int64          `json:"create_revision"`
+	Mod     int64          `json:"mod_revision"`
+	Version int64          `json:"version"`
+	Lease   int64          `json:"lease,omitempty,string"`
+	Writer  *receiptAuthor `json:"writer,omitempty"`
+}
+
+// receiptAuthor is a kv.Writer. Its time is a number, so that tools which rewrite times leave it alone.
+type receiptAuthor struct {
+	Client    string       `json:"client,omitempty"`
+	User      receiptBytes `json:"user,omitempty"`
+	Delegated bool         `json:"delegated,omitempty"`
+	Cause     string       `json:"cause"`
+	Second    int64        `json:"unix_time"`
+}
+
+func receiptAuthorOf(w *kv.Writer) *receiptAuthor {
+	if w == nil {
+		return nil
+	}
+	a := &receiptAuthor{User: receiptBytes(w.User), Delegated: w.Delegated, Cause: w.Cause.String(), Second: w.Second}
+	if w.Client != (kv.WriterKey{}) {
+		a.Client = w.Client.String()
+	}
+	return a
+}
+
+type receiptHistory struct {
+	Key          receiptBytes     `json:"key"`
+	CompleteFrom int64            `json:"complete_from_revision"`
+	Restored     int64            `json:"restored_at_revision,omitempty"`
+	Versions     []receiptVersion `json:"versions,omitempty"`
+}
+
+type receiptVersion struct {
+	Mod     int64          `json:"mod_revision"`
+	Deleted bool           `json:"deleted,omitempty"`
+	Value   receiptBytes   `json:"value,omitempty"`
+	Create  int64          `json:"create_revision,omitempty"`
+	Version int64          `json:"version,omitempty"`
+	Lease   int64          `json:"lease,omitempty,string"`
+	Writer  *receiptAuthor `json:"writer,omitempty"`
+}
+
+func receiptHistoryOf(h *KeyHistory) *receiptHistory {
+	if h == nil {
+		return nil
+	}
+	stated := &receiptHistory{Key: h.Key, CompleteFrom: h.CompleteFrom, Restored: h.Restored}
+	for _, e := range h.Versions {
+		p := e.KV
+		stated.Versions = append(stated.Versions, receiptVersion{p.Mod, e.Deleted, p.Value, p.Create, p.Version, p.Lease, receiptAuthorOf(e.Writer)})
+	}
+	return stated
 }
 
 // receiptBytes is a JSON string if it is UTF-8, and otherwise {"base64": "..."}.
@@ -99,9 +150,13 @@ func (r *Receipt) document(proof []byte) ([]byte, error) {
 	if op := r.Range; op != nil {
 		f.Range = &receiptRange{op.Key, op.End, op.Revision, op.Limit, op.SortBy, op.Descending, op.KeysOnly, op.CountOnly, op.MinMod, op.MaxMod, op.MinCreate, op.MaxCreate}
 	}
-	for _, p := range r.Reply.KVs {
-		f.KVs = append(f.KVs, receiptKV{p.Key, p.Value, p.Create, p.Mod, p.Version, p.Lease})
+	for i, p := range r.Reply.KVs {
+		f.KVs = append(f.KVs, receiptKV{p.Key, p.Value, p.Create, p.Mod, p.Version, p.Lease, nil})
+		if i < len(r.Writers) {
+			f.KVs[i].Writer = receiptAuthorOf(r.Writers[i])
+		}
 	}
+	f.History = receiptHistoryOf(r.History)
 	text, err := json.MarshalIndent(f, "", "  ")
 	return append(text, '\n'), err
 }

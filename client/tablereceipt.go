@@ -57,7 +57,7 @@ func (e *tableEvidence) replay(trusted *proof.Trust) (*Receipt, error) {
 	shards := shardProofs{keyspaces: e.keyspaces}
 	r, err := replayReceipt(trusted, &e.keys, &shards, &shards)
 	if err == nil {
-		err = shards.check(&table, r.Range.Interval)
+		err = shards.check(&table, r.keys())
 	}
 	if err != nil {
 		return nil, err
@@ -126,7 +126,7 @@ func (s *shardProofs) check(table *shard.Table, keys kv.Interval) error {
 }
 
 // tableReceipt adds the proof of the descriptor to the pages that r has read from a table.
-func (r *verifiedRead) tableReceipt(ctx context.Context, t *Table, op kv.Range) ([]byte, error) {
+func (r *verifiedRead) tableReceipt(ctx context.Context, t *Table, op kv.Op) ([]byte, error) {
 	home, want := t.home.AsLogin(r.c.as.User, r.c.as.Salt).newVerifiedRead(kv.Machine{}, r.given), kv.Range{Interval: descriptorKey}
 	home.paged = true
 	var d descriptor

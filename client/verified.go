@@ -90,14 +90,18 @@ func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions
 	r.paged = true
 	op.NoCount = false // a receipt's check repeats these reads; see pageReader.pages
 	err := pageReader(r.page).pages(ctx, op, 0, yield)
-	switch {
-	case err != nil || !o.Receipt:
-	case r.inShard:
-		r.report.Receipt, err = r.tableReceipt(ctx, c.part.table, op)
-	default:
-		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis(), r.machine, op.Encode(), true)
+	if err == nil && o.Receipt {
+		r.report.Receipt, err = r.pagedReceipt(ctx, op)
 	}
 	return r.report, err
+}
+
+// pagedReceipt returns the receipt of the pages that were read for a kv.Range or a kv.Versions.
+func (r *verifiedRead) pagedReceipt(ctx context.Context, op kv.Op) ([]byte, error) {
+	if r.inShard {
+		return r.tableReceipt(ctx, r.origin.part.table, op)
+	}
+	return r.receipt.encode(r.origin.conn.Router.Genesis(), r.machine, op.Encode(), true)
 }
 
 // awaitOwnTransactions raises the floor to what this client's transactions across keyspaces have
@@ -167,8 +171,13 @@ func (r *verifiedRead) page(ctx context.Context, op kv.Range, exact, long bool) 
 	if r.pages > 0 && !r.report.Proven {
 		return (&pager{c: r.origin}).readRange(ctx, op, exact, long)
 	}
-	return pageOf(follow(r.origin, func(c *Client) (proof.Read, error) {
-		if err := r.moveTo(c, op); err != nil {
+	return pageOf[kv.RangeReply](r.readInShard(ctx, op, op.Interval))
+}
+
+// readInShard reads a page of some keys from the keyspace or, for a route, from the shard that holds them now.
+func (r *verifiedRead) readInShard(ctx context.Context, op kv.Op, keys kv.Interval) (proof.Read, error) {
+	return follow(r.origin, func(c *Client) (proof.Read, error) {
+		if err := r.moveTo(c, keys); err != nil {
 			return proof.Read{}, err
 		}
 		raw, err := c.encode(ctx, op)
@@ -176,30 +185,30 @@ func (r *verifiedRead) page(ctx context.Context, op kv.Range, exact, long bool) 
 			return proof.Read{}, err
 		}
 		return r.read(ctx, raw)
-	}))
+	})
 }
 
 // moveTo prepares to read a page through c.
-func (r *verifiedRead) moveTo(c *Client, op kv.Range) error {
+func (r *verifiedRead) moveTo(c *Client, keys kv.Interval) error {
 	if !bytes.Equal(c.conn.Name, r.c.conn.Name) {
 		r.mark, r.awaited, r.receipt.signers = c.conn.Fresh.Mark(), 0, signers{} // its group proves anew that it is the owner
 	}
 	switch inShard := c.part.wraps(); {
 	case r.options.Receipt && r.pages > 0 && inShard != r.inShard:
 		return Refuse("read again", "the table was upgraded during the read")
-	case r.options.Receipt && inShard && !c.part.table.layout.inOneRoute(op.Interval):
-		return c.part.table.layout.crossRoute("a receipt cannot cover the range from %.64q to %.64q, which spans several routes", op.Key, op.End)
+	case r.options.Receipt && inShard && !c.part.table.layout.inOneRoute(keys):
+		return c.part.table.layout.crossRoute("a receipt cannot cover the range from %.64q to %.64q, which spans several routes", keys.Key, keys.End)
 	default:
 		r.c, r.inShard = c, inShard
 		return nil
 	}
 }
 
-func pageOf(read proof.Read, err error) (kv.RangeReply, int64, error) {
+func pageOf[R kv.Reply](read proof.Read, err error) (reply R, revision int64, _ error) {
 	if err != nil {
-		return kv.RangeReply{}, 0, err
+		return reply, 0, err
 	}
-	reply, _, err := replyOf[kv.RangeReply](decodeAnswer(read.Result))
+	reply, _, err = replyOf[R](decodeAnswer(read.Result))
 	return reply, int64(read.Version), err
 }
 

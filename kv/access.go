@@ -193,6 +193,8 @@ func (s *store) allows(u user, op Op) bool {
 		return true
 	case ChangeLog:
 		return s.rights.read.cover(op.Keys)
+	case Versions:
+		return s.rights.read.cover(Key(op.Key))
 	case Pause:
 		return s.rights.read.cover(allKeys)
 	case Grant, Changes, KeyChanges, Leases: // of the last three rights leave out, or refuse, what they find

@@ -108,7 +108,7 @@ func (Machine) Tells(b []byte) bool {
 			return o.Since == 0
 		case TimeToLive:
 			return o.Keys
-		case Changes, KeyChanges, ChangeLog, Leases, LeaseKeys, Prepare:
+		case Changes, KeyChanges, ChangeLog, Versions, Leases, LeaseKeys, Prepare:
 			return true
 		case Access:
 			return o.Do.asks() && o.Do != LoginList // earlier builds, which cannot decode that, say false
@@ -143,7 +143,7 @@ func contains(op Op, is func(Op) bool) bool {
 func ReadOnly(op Op) bool {
 	return !contains(op, func(o Op) bool {
 		switch o := o.(type) {
-		case Range, Changes, KeyChanges, ChangeLog, LeaseKeys, GetLimits, GetShard, GetHistory, GetRetention, Barrier, ReadPart:
+		case Range, Changes, KeyChanges, ChangeLog, Versions, LeaseKeys, GetLimits, GetShard, GetHistory, GetRetention, Barrier, ReadPart:
 			return false
 		case Access:
 			return !o.Do.asks()
@@ -233,6 +233,8 @@ func (s *store) dispatch(op Op) (Reply, Code) {
 		return s.changesOf(op.Changes, op.Keys)
 	case ChangeLog:
 		return s.changeLog(op)
+	case Versions:
+		return op.run(s)
 	case LeaseKeys:
 		return s.leaseKeys(op, pageItems), CodeOK
 	case GetLimits:

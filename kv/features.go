@@ -28,6 +28,7 @@ var opFeatures = [256]protocol.Feature{
 	opInTurn:          protocol.ExclusiveTurns,
 
 	opWritersLog: protocol.Writers,
+	opVersions:   protocol.Writers,
 
 	opSetRetention: protocol.TableHistories,
 	opGetRetention: protocol.TableHistories,

@@ -22,7 +22,7 @@ func (s *store) enterScope(scope *readindex.Scope, op Op) bool {
 	}
 	return !contains(op, func(o Op) bool {
 		switch o := o.(type) {
-		case Range, Barrier, Changes, KeyChanges, ChangeLog:
+		case Range, Barrier, Changes, KeyChanges, ChangeLog, Versions:
 			return false
 		case Access:
 			return o.Do != AccessStatus

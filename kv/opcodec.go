@@ -327,6 +327,8 @@ func (d *decoder) opOf(code uint8) Op {
 		return KeyChanges{d.changes(), d.interval()}
 	case opChangeLog, opWritersLog:
 		return d.changeLog(code)
+	case opVersions:
+		return d.versions()
 	case opLeaseKeys:
 		return LeaseKeys{ID: d.I64(), From: d.Bytes(MaxKey)}
 	case opGetHistory:

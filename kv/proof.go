@@ -19,7 +19,7 @@ var _ machine.ProofGuard = Machine{}
 // all keys. It begins with the code that the audit log records. It is no Result, because a quorum will answer the read.
 const ProofNeedsAllKeys = string(rune(CodeDenied)) + "only a user who may read all keys gets proofs"
 
-// MayProve implements machine.ProofGuard. It allows ranges, read-only transactions and GetShard. Other reads look
+// MayProve implements machine.ProofGuard. It allows ranges, read-only transactions, Versions and GetShard. Other reads look
 // at rows that they do not return, such as other users' credentials. The refusal is an encoded Result, or ProofNeedsAllKeys.
 //
 // Every proof shows the rows next to those that it reads, so its user must be allowed to read all keys. For example,
@@ -27,12 +27,11 @@ const ProofNeedsAllKeys = string(rune(CodeDenied)) + "only a user who may read a
 // none of the table's keys, and each receipt of the table needs a proof of its descriptor.
 func (Machine) MayProve(rows machine.Rows, call machine.Call) (refusal []byte, ok bool) {
 	refuse := func(code Code) ([]byte, bool) { return Result{Code: code}.Encode(), false }
-	notRange := func(op Op) bool { _, isRange := op.(Range); return !isRange }
 	op, err := decodeCall(rows, call)
 	if err != nil {
 		return refuse(CodeMalformed)
 	}
-	if _, header := bare(op).(GetShard); !header && contains(op, notRange) {
+	if !provable(op) {
 		return refuse(CodeMalformed)
 	}
 	s := newStore(rows, readHead(rows), call)
@@ -52,6 +51,15 @@ func (Machine) MayProve(rows machine.Rows, call machine.Call) (refusal []byte, o
 		return refuse(code)
 	}
 	return nil, true
+}
+
+// provable reports whether MayProve allows the kind of a read.
+func provable(op Op) bool {
+	switch bare(op).(type) {
+	case GetShard, Versions:
+		return true
+	}
+	return !contains(op, func(op Op) bool { _, isRange := op.(Range); return !isRange })
 }
 
 // forReceipt reports whether MayProve has replaced the access check of a read.

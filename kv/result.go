@@ -253,6 +253,8 @@ func (d *decoder) reply() Reply {
 		return d.historyReply()
 	case opChanges:
 		return d.changesReply()
+	case opVersions:
+		return d.versionsReply()
 	case opChangeLog:
 		return d.changeLogReply()
 	case opAccess:

@@ -231,6 +231,8 @@ func namesForeignKey(h *shard.Header, op Op, strict bool) bool {
 		return foreign(op.Interval)
 	case KeyChanges:
 		return foreign(op.Keys)
+	case Versions:
+		return foreign(Key(op.Key))
 	case ChangeLog:
 		return foreign(op.Keys)
 	case Prepare:

@@ -44,6 +44,10 @@ func appendClaims(claims []twophase.Claim, op Op) []twophase.Claim {
 		if op.Revision <= 0 {
 			return append(claims, claim(op.Interval, false))
 		}
+	case Versions:
+		if op.first() {
+			return append(claims, claim(Key(op.Key), false))
+		}
 	case Barrier:
 		return append(claims, claim(op.Keys, false))
 	case ReadPart:

@@ -192,7 +192,12 @@ func (s *store) causing(c Cause) (restore func()) {
 // inheritWriter gives a version that no client has caused the client and the user of the one that it replaces.
 func (s *store) inheritWriter(w Writer, key []byte, replaced suffix) Writer {
 	stored, _ := s.borrow(append(stem(key), replaced[:]...))
-	heir := writerOf(stored)
+	return w.inheriting(stored)
+}
+
+// inheriting is inheritWriter for the value of the replaced version's row.
+func (w Writer) inheriting(replaced []byte) Writer {
+	heir := writerOf(replaced)
 	heir.Cause, heir.Second = w.Cause, w.Second
 	return heir
 }

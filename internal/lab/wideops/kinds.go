@@ -38,6 +38,7 @@ var kinds = []kind{
 	{"ChangeLog", func(h *Habit) kv.Op {
 		return kv.ChangeLog{Keys: h.interval(), From: kv.Position{Revision: 1}, To: h.revision(), Count: 1<<16 - 1, Bytes: 1<<32 - 1}
 	}},
+	{"Versions", func(h *Habit) kv.Op { return kv.Versions{Key: h.key()} }},
 	{"GetLimits", func(*Habit) kv.Op { return kv.GetLimits{} }},
 
 	{"Grant", (*Habit).grant},

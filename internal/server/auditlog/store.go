@@ -138,6 +138,8 @@ func (f *formatter) describe(op kv.Op, reply kv.Reply) {
 	case kv.ChangeLog:
 		f.keys("watch", op.Keys)
 		f.nonzero(fieldAtRevision, op.From.Revision)
+	case kv.Versions:
+		f.keys("key-history", kv.Key(op.Key))
 	case kv.Compact:
 		f.kind("compact")
 		f.nonzero(fieldAtRevision, op.Revision)

@@ -35,11 +35,13 @@ type replica struct {
 	seq     uint64
 	version *engine.Version
 	signed  directory.Certificate
+
+	protocol byte // that its checkpoints name
 }
 
 func newReplica(t testing.TB, group uint64) *replica {
 	store := must(storage.OpenPebble(storage.Disk(), t.TempDir(), storage.PebbleOptions{}))
-	r := &replica{t: t, cfg: &message.Config{Group: group, Params: message.Defaults()}, served: directory.Everything()}
+	r := &replica{t: t, cfg: &message.Config{Group: group, Params: message.Defaults()}, served: directory.Everything(), protocol: 2}
 	r.engine = must(engine.Open(engine.Options{Store: store, Run: func(work, done func()) { work(); done() }}))
 	t.Cleanup(func() {
 		r.engine.EndReads()
@@ -60,7 +62,7 @@ func (r *replica) checkpoint(boundary bool) {
 	if r.seq++; r.version != nil {
 		r.engine.Release(r.version)
 	}
-	record := slices.Concat(make([]byte, 105), []byte{2}, codec.Encode(&directory.Summary{Served: r.served.Digest()}), []byte{0})
+	record := slices.Concat(make([]byte, 105), []byte{r.protocol}, codec.Encode(&directory.Summary{Served: r.served.Digest()}), []byte{0})
 	r.engine.EndSlot(r.seq, record)
 	r.version = r.engine.Freeze(r.seq, record)
 	r.engine.Hash(r.version, boundary, nil, func(root wire.Digest) {

@@ -25,6 +25,8 @@ type Change struct {
 	// Apply returns the item after the change, or nil to delete it. old is nil if there is none. It is called again
 	// after each conflict, so it must have no effects.
 	Apply func(s *schema.Table, old attr.Map) (attr.Map, error)
+	// Expiry says that Apply deletes the item for its TTL, which the tombstone then records. It needs protocol.Writers.
+	Expiry bool
 }
 
 // ErrUnchanged is returned by a Change's Apply to succeed without writing.
@@ -45,6 +47,7 @@ type item struct {
 	seen     sighting
 	old, new attr.Map
 	written  bool
+	expired  bool // the last change that was written is an Expiry
 
 	conditions []kv.Compare // on the row, beside its revision
 }
@@ -60,6 +63,7 @@ func (it *item) apply(c *Change) Outcome {
 	}
 	if o.Err == nil {
 		it.new, it.written, o.Written = o.New, true, true
+		it.expired = c.Expiry
 	}
 	return o
 }
@@ -72,7 +76,7 @@ func (it *item) txn(unchanged kv.Compare, writes bool) kv.Txn {
 	}
 	op.Then = it.guard.table.Schema.EntryChanges(it.row, it.old, it.new)
 	if it.new == nil {
-		op.Then = append(op.Then, kv.DeleteRange{Interval: kv.Key(it.row)})
+		op.Then = append(op.Then, kv.DeleteRange{Interval: kv.Key(it.row), Expired: it.expired})
 	} else {
 		op.Then = append(op.Then, kv.Put{Key: it.row, Value: attr.Encode(it.new)})
 	}

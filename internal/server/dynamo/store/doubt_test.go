@@ -76,7 +76,7 @@ func (d *doubt) put(id string, life time.Duration, token *Token) []byte {
 	item := attr.Map{"id": attr.String(id), "colour": attr.String("red"), "until": attr.Int(time.Now().Add(life).Unix())}
 	row, err := d.table.Schema.RowOfItem(item)
 	d.must(err)
-	_, err = d.healthy.Transact(d.Context(), []Change{{Ref{d.table, row}, func(*schema.Table, attr.Map) (attr.Map, error) { return item, nil }}}, token)
+	_, err = d.healthy.Transact(d.Context(), []Change{{Ref: Ref{d.table, row}, Apply: func(*schema.Table, attr.Map) (attr.Map, error) { return item, nil }}}, token)
 	d.must(err)
 	return row
 }

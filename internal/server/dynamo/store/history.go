@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -92,6 +93,7 @@ func (t *Table) ReadFirstLeaf(ctx context.Context, p shard.Place, op kv.Op) (sha
 }
 
 // ReadChanges is ReadFirstLeaf for a page of changes. It sets held to the memory of the reply.
+// The changes have their writers, if they have any.
 func (t *Table) ReadChanges(ctx context.Context, p shard.Place, op kv.ChangeLog, held *memory.Hold) (shard.Place, kv.Result, error) {
 	leave, err := awaitRoom(ctx, held, func() int {
 		change := 2 * t.sizes.expected()
@@ -101,7 +103,12 @@ func (t *Table) ReadChanges(ctx context.Context, p shard.Place, op kv.ChangeLog,
 	if err != nil {
 		return p, kv.Result{}, err
 	}
+	op.Writers = true
 	leaf, result, err := t.ReadFirstLeaf(ctx, p, op)
+	if errors.Is(err, kv.CodeMalformed) { // the group is not upgraded yet
+		op.Writers = false
+		leaf, result, err = t.ReadFirstLeaf(ctx, p, op)
+	}
 	leave()
 	if err != nil {
 		return leaf, result, err
@@ -120,6 +127,9 @@ func ChangeBytes(c kv.LoggedChange) int {
 	bytes := 2*pairBytes + len(c.KV.Key) + len(c.KV.Value)
 	if c.Prev != nil {
 		bytes += len(c.Prev.Key) + len(c.Prev.Value)
+	}
+	if c.Writer != nil {
+		bytes += pairBytes + len(c.Writer.User)
 	}
 	return bytes
 }

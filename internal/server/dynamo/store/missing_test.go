@@ -21,7 +21,7 @@ func TestNewItemIsWrittenAcrossASplit(t *testing.T) {
 		t.Errorf("the item is %v (%v)", item, err)
 	}
 	remove := func(*schema.Table, attr.Map) (attr.Map, error) { return nil, nil }
-	_, err := d.healthy.Write(t.Context(), Change{Ref{d.table, row}, remove})
+	_, err := d.healthy.Write(t.Context(), Change{Ref: Ref{d.table, row}, Apply: remove})
 	d.must(err)
 	d.put("new", time.Hour, nil)
 }

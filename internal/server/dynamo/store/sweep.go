@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/shardwalk"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -44,6 +46,8 @@ func (w sweep) pause(k *task) time.Duration {
 type sweepTimes struct {
 	mu     sync.Mutex
 	byName map[string]time.Time
+
+	recordCauses atomic.Bool // see Table.recordsCauses
 }
 
 func (t *sweepTimes) postpone(w sweep, d time.Duration) {
@@ -171,10 +175,14 @@ func (k *task) deleteItems(ctx context.Context, rows []kv.KV, now time.Time) err
 			return nil
 		}
 		held.Release() // the write reads the item again
-		outcome, err := k.store.Write(ctx, Change{Ref{k.table, rows[i].Key}, remove})
+		change := Change{Ref: Ref{k.table, rows[i].Key}, Apply: remove}
+		if change.Expiry, err = k.table.recordsCauses(ctx, change.Row); err != nil {
+			return err
+		}
+		outcome, err := k.store.Write(ctx, change)
 		if outcome.Written {
 			k.store.Counts.Expired.Add(1)
-		} else if errors.Is(err, ErrConflict) { // the next pass has it again
+		} else if errors.Is(err, ErrConflict) || errors.Is(err, kv.CodeMalformed) { // the next pass has it again; see recordsCauses
 			return nil
 		}
 		return err
@@ -185,6 +193,25 @@ func (k *task) deleteItems(ctx context.Context, rows []kv.KV, now time.Time) err
 		return async.Each(len(rows), 1, expire)
 	}
 	return err
+}
+
+// recordsCauses reports whether a row's tombstone can say that its TTL had passed. It stops asking once one
+// of the table's shards can. Any other then refuses such a delete as malformed, until the upgrade reaches its group.
+func (t *Table) recordsCauses(ctx context.Context, row []byte) (bool, error) {
+	if t.sweeps.recordCauses.Load() {
+		return true, nil
+	}
+	route, err := t.rows.Route(kv.Key(row))
+	if err != nil {
+		return false, err
+	}
+	result, err := route.Execute(ctx, kv.GetLimits{})
+	limits, _ := result.Reply.(kv.Limits)
+	records := protocol.Has(limits.Protocol, protocol.Writers)
+	if records {
+		t.sweeps.recordCauses.Store(true)
+	}
+	return records, err
 }
 
 // deleteTokens leaves a whole chunk to the next pass if one of its tokens was used again meanwhile.

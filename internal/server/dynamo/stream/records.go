@@ -82,7 +82,7 @@ type Record struct {
 	View       schema.StreamView
 	Keys       attr.Map
 	Old, New   attr.Map // nil if there is no such item, or the view does not show it
-	// Expired says that the change has removed an item whose TTL had passed.
+	// Expired says that the change has removed an item because its TTL had passed.
 	Expired bool
 }
 
@@ -171,6 +171,15 @@ func differ(before, after attr.Map) bool {
 	return !attr.Equal(before, after)
 }
 
+// expired reports whether a gateway has removed an item for its TTL. A delete from before the upgrade to protocol
+// version 9 does not say so, and counts if the item had expired by the present schema.
+func (s *Stream) expired(c kv.LoggedChange, item attr.Map) bool {
+	if c.Writer != nil && c.Writer.Client != (kv.WriterKey{}) {
+		return c.Writer.Cause == kv.CauseTTL
+	}
+	return s.Schema.HasExpired(item, time.Unix(c.Second+1, 0))
+}
+
 func (s *Stream) record(x span, c kv.LoggedChange, before, after attr.Map) Record {
 	r := Record{Number: sequence{positionOf(c), x.generation}.String(), Event: "MODIFY", Time: c.Second, View: s.View, Keys: attr.Map{}}
 	sum := sha256.Sum256([]byte(s.ID + x.place.String() + " " + r.Number))
@@ -182,7 +191,7 @@ func (s *Stream) record(x span, c kv.LoggedChange, before, after attr.Map) Recor
 	case after == nil:
 		item = before
 		r.Event = "REMOVE"
-		r.Expired = s.Schema.HasExpired(before, time.Unix(c.Second+1, 0))
+		r.Expired = s.expired(c, before)
 	}
 	for _, a := range s.Schema.Key.Attributes() {
 		r.Keys[a.Name] = item[a.Name]
