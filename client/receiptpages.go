@@ -29,7 +29,7 @@ func (p pageReplay) fill(r *Receipt, q *control.Query) error {
 	case kv.Range:
 		return p.fillRange(r, op)
 	case kv.Versions:
-		if op.From == (kv.Position{}) {
+		if op.Revision == 0 && op.From == (kv.Position{}) {
 			return p.fillHistory(r, op.Key)
 		}
 	}

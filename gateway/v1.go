@@ -40,6 +40,7 @@ func (g *Gateway) newV1() http.Handler {
 		"GET /v1/keys/{key...}":    {(*v1).get, "rev table"},
 		"PUT /v1/keys/{key...}":    {(*v1).put, "table ttl"},
 		"DELETE /v1/keys/{key...}": {(*v1).del, "table"},
+		"GET /v1/history/{key...}": {(*v1).history, "table cursor"},
 		"GET /v1/range":            {(*v1).list, "prefix from to values rev limit table count order cursor"},
 		"DELETE /v1/range":         {(*v1).delRange, "prefix from to table"},
 		"POST /v1/txn":             {(*v1).txn, "table"},

@@ -82,6 +82,7 @@ func checkAPI(t *testing.T, genesis *client.Genesis) *client.Client {
 	for name, check := range map[string]func(api){
 		"conditions": api.conditions, "batches": api.batches, "invalid": api.invalidBatches, "expiry": api.expiry, "revoked": api.revokedLease,
 		"shared": api.sharedLeases, "empty tag": api.emptyIfMatch, "digests": api.digests, "caching": api.caching,
+		"history": api.keyHistory,
 	} {
 		for _, table := range []string{"", "wide"} {
 			t.Run(name+" "+cmp.Or(table, "keyspace"), func(t *testing.T) {

@@ -22,6 +22,7 @@ type store interface {
 	Range(ctx context.Context, op kv.Range) (kv.RangeReply, int64, error)
 	Txn(ctx context.Context, op kv.Txn) (kv.TxnReply, int64, error)
 	Part(op kv.Txn) client.Part
+	KeyHistory(ctx context.Context, key []byte, cursor string) (client.KeyHistory, error)
 }
 
 // openStore returns what the request addresses.

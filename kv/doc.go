@@ -25,6 +25,7 @@
 //   - every change since the compacted revision has one row under its key
 //     (newest first) and one under its revision, so that one seek finds a
 //     value as of any revision, and one scan all changes of a revision;
+//     each records its writer (writer.go);
 //     the rows of a large delete follow in later slots (pending.go), and it is counted in earlier ones (count.go);
 //   - below the compacted revision only what is readable at that revision is
 //     kept, once the sweep (compact.go) has come by.

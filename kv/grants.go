@@ -127,6 +127,8 @@ func (c *grantCheck) allows(op Op) bool {
 		return op.From.Revision > op.To || c.has(machine.RightRead)
 	case KeyChanges:
 		return c.covers(machine.RightRead, op.Keys)
+	case Versions:
+		return c.covers(machine.RightRead, Key(op.Key))
 	case ChangeLog:
 		return c.covers(machine.RightRead, op.Keys)
 	case TableLease:

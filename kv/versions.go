@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 
 	"github.com/tagma-db/tagma/internal/base/wire"
@@ -14,8 +15,10 @@ const opVersions = 90
 // the permission to read the key, and may be a verified read. Programs use Client.KeyHistory of package client.
 type Versions struct {
 	Key []byte
-	// From is zero for the first page, which begins at the present revision. Otherwise it is the Next of the
-	// page before. The read fails with CodeFutureRevision if the key has no version there.
+	// Revision is where a first page begins; 0 is the present. It must not be compacted.
+	Revision int64
+	// From is zero for a first page. Otherwise it is the Next of the page before, and Revision is 0.
+	// The read fails with CodeFutureRevision if the key has no version there.
 	From Position
 }
 
@@ -37,12 +40,14 @@ func (op Versions) Encode() []byte { return encoded(op) }
 func (op Versions) encode(w *wire.Writer) {
 	w.U8(opVersions)
 	w.Bytes(op.Key)
+	w.I64(op.Revision)
 	op.From.encode(w)
 }
 
 func (d *decoder) versions() Op {
-	op := Versions{Key: d.key(MaxKey), From: d.position()}
-	if op.From.Revision < 1 && !op.first() {
+	op := Versions{Key: d.key(MaxKey), Revision: d.I64(), From: d.position()}
+	continues := op.From.Revision > 0 && op.Revision == 0
+	if op.Revision < 0 || !op.first() && !continues {
 		d.Fail()
 	}
 	return op
@@ -91,11 +96,17 @@ type versionPage struct {
 }
 
 func (op Versions) run(s *store) (Reply, Code) {
+	switch {
+	case op.Revision > s.revision:
+		return nil, CodeFutureRevision
+	case op.Revision != 0 && op.Revision < s.compacted:
+		return nil, CodeCompacted
+	}
 	s.limitPart()
 	p := versionPage{s: s, key: op.Key, from: op.From, room: min(s.room, firstPartBytes)}
 	p.reply.CompleteFrom, p.reply.Generation = p.completeFrom(), s.lineage().generation
 	if op.first() {
-		p.from = Position{s.revision, math.MaxUint32}
+		p.from = Position{cmp.Or(op.Revision, s.revision), math.MaxUint32}
 		p.addPendingTombstone()
 	} else if !p.canResume() {
 		return nil, CodeFutureRevision
@@ -149,7 +160,7 @@ func (p *versionPage) canResume() (ok bool) {
 
 // addPendingTombstone is step 1.
 func (p *versionPage) addPendingTombstone() {
-	pending := p.s.pending().affecting(Key(p.key), p.s.revision)
+	pending := p.s.pending().affecting(Key(p.key), p.from.Revision)
 	if len(pending) == 0 {
 		return
 	}

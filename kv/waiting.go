@@ -45,7 +45,7 @@ func appendClaims(claims []twophase.Claim, op Op) []twophase.Claim {
 			return append(claims, claim(op.Interval, false))
 		}
 	case Versions:
-		if op.first() {
+		if op.first() && op.Revision == 0 {
 			return append(claims, claim(Key(op.Key), false))
 		}
 	case Barrier:

@@ -264,13 +264,25 @@ func TestPageOfAHistoryNeedsTheVersionThatItBeginsWith(t *testing.T) {
 			t.Errorf("compacted at %d, the second page has %d versions from revision %d", x.compacted, len(page.Events), page.CompleteFrom)
 		}
 	}
+	for revision, want := range map[int64]kv.Code{-1: kv.CodeMalformed, 8: kv.CodeCompacted, 9: kv.CodeOK, 99: kv.CodeFutureRevision} {
+		result := r.do(t, kv.Versions{Key: key, Revision: revision})
+		if page, _ := result.Reply.(kv.VersionsReply); result.Code != want || want == kv.CodeOK && page.Events[0].KV.Mod != 8 {
+			t.Errorf("the history at revision %d gives %v, want %v", revision, result.Code, want)
+		}
+	}
+	if code := r.do(t, kv.Versions{Key: key, Revision: 9, From: first.Next}).Code; code != kv.CodeMalformed {
+		t.Errorf("a later page with a revision gives %v", code)
+	}
 }
 
 func TestHistoryNeedsTheRightToReadTheKey(t *testing.T) {
 	r, key := newTimedRows(), []byte("k")
-	for _, op := range []kv.Access{{Do: kv.UserAdd, User: kv.Root}, {Do: kv.UserGrant, User: kv.Root, Role: kv.Root}, {Do: kv.UserAdd, User: "u"}, {Do: kv.RoleAdd, Role: "r"},
+	for _, op := range []kv.Access{{Do: kv.UserAdd, User: kv.Root, Secret: kv.Secret{Key: bob}}, {Do: kv.UserGrant, User: kv.Root, Role: kv.Root},
+		{Do: kv.UserAdd, User: "u"}, {Do: kv.RoleAdd, Role: "r"},
 		{Do: kv.RoleGrant, Role: "r", Permission: kv.Permission{Interval: kv.Key(key), Read: true}}, {Do: kv.UserGrant, User: "u", Role: "r"}, {Do: kv.AccessEnable}} {
-		r.do(t, op)
+		if code := r.do(t, op).Code; code != kv.CodeOK {
+			t.Fatal(op, code)
+		}
 	}
 	for name, want := range map[string]kv.Code{"k": kv.CodeOK, "secret": kv.CodeDenied} {
 		if code := r.by(t, ann, kv.As{User: "u", Op: kv.Versions{Key: []byte(name)}}).Code; code != want {

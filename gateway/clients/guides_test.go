@@ -24,7 +24,7 @@ import (
 var scenarios = map[string][]string{
 	"demo": {
 		"README.md", "docs/start.md", // which leaves a demo with a liar running
-		"docs/operating/evidence.md", "docs/guides/migrating.md", "docs/guides/tables.md", "docs/guides/verified-reads.md",
+		"docs/operating/evidence.md", "docs/guides/migrating.md", "docs/guides/tables.md", "docs/guides/verified-reads.md", "docs/guides/history.md",
 	},
 	"operating": {
 		"docs/operating/deploy.md", "docs/operating/troubleshoot.md", "docs/operating/upgrade.md",

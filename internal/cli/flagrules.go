@@ -58,7 +58,7 @@ var flagRules = []flagRule{
 	{commands: "gateway", flags: "dynamodb-keyspace dynamodb-key", when: withoutFlag("dynamodb-listen"), reason: "without --dynamodb-listen"},
 	{commands: "gateway", flags: "auto-compaction-mode", when: withoutFlag("auto-compaction-retention"), reason: "without --auto-compaction-retention; all history is kept"},
 
-	{commands: "put, get, del, watch, load, dump, bench", flags: "raw", when: withoutFlag("table"), reason: "without --table"},
+	{commands: "put, get, del, watch, history, load, dump, bench", flags: "raw", when: withoutFlag("table"), reason: "without --table"},
 	{commands: "restore", flags: "raw", when: withoutFlag("dry-run"), reason: "without --dry-run"},
 	{commands: "get", flags: "limit order sort-by print-value-only hex", when: withFlag("count-only"), reason: "with --count-only"},
 	{commands: "get", flags: "print-value-only", when: inTransaction, reason: "in a transaction"},

@@ -136,6 +136,7 @@ var faultSuites = []faultSuite{
 	}},
 	{name: "exports", start: oneNode, setup: "put a 1 $D", cases: []faultCase{
 		{line: "get a --verified --receipt $T/r $D"},
+		{line: "history a --receipt $T/r $D"},
 		{line: "receipt anchor $T/a $D"},
 		{line: "snapshot save $T/db $D"},
 		{line: "debug zip $T/z $D"},

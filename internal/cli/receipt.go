@@ -26,11 +26,13 @@ import (
 
 func (a *app) receiptCmd() *cobra.Command {
 	var genesis, anchor string
+	var named []string
 	verify := &cobra.Command{
 		Use:   "verify FILE",
 		Short: "Check a receipt offline and print what it proves",
-		Long: `Verify checks a file from tagma get --verified --receipt against the cluster's genesis.
+		Long: `Verify checks a receipt from tagma get or tagma history against the cluster's genesis.
 It needs no key and no network, and works after the cluster's members have changed.
+It prints the client key that wrote each version; a receipt has no names, so give those with --name.
 A receipt from before a migration or a recovery is checked against the earlier genesis
 in the directory predecessors beside it. Get the genesis from a source that you trust.
 The exit code is 4 if the receipt is invalid.
@@ -39,17 +41,23 @@ The keys of any earlier membership can forge a receipt, and a warning says if on
 tolerated fewer faults. With --anchor, such keys and former owners prove nothing. If the
 genesis is in a client directory, the receipt must also agree with the history there.`,
 		Example: `  tagma receipt verify greeting.json --genesis genesis.json
-  tagma receipt verify greeting.json --genesis genesis.json --anchor anchor.json -w json`,
+  tagma receipt verify greeting.json --genesis genesis.json --anchor anchor.json -w json
+  tagma receipt verify greeting.json --genesis genesis.json --name ash=3b6a27bcceb6a42d62a3a8d02a6f0d73`,
 		Args: args(1, 1, "a receipt file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("anchor") && anchor == "" {
 				return errEmptyAnchor
 			}
-			return a.verifyReceipt(args[0], genesis, anchor)
+			names, err := parseWriterNames(named)
+			if err != nil {
+				return err
+			}
+			return a.verifyReceipt(args[0], genesis, anchor, names)
 		},
 	}
 	verify.Flags().StringVar(&anchor, "anchor", "", "accept only receipts made after this `file` from tagma receipt anchor")
 	verify.Flags().StringVar(&genesis, "genesis", "", "the cluster's genesis `file` (default: the one in --dir)")
+	verify.Flags().StringArrayVar(&named, "name", nil, "print a client key with a name that you know for it, as `NAME=KEY`; may be repeated")
 	verify.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or its client directory")
 	cmd := &cobra.Command{
 		Use:   "receipt",
@@ -154,9 +162,11 @@ type receiptVerdict struct {
 	Warnings         []string        `json:"warnings,omitempty"`
 	DirectoryVersion uint64          `json:"directory_version,omitempty"`
 	Receipt          *client.Receipt `json:"receipt,omitempty"`
+	// ClientNames has what --name has said, by key. The receipt does not prove it.
+	ClientNames map[string]string `json:"client_names,omitempty"`
 }
 
-func (a *app) verifyReceipt(path, genesis, anchor string) error {
+func (a *app) verifyReceipt(path, genesis, anchor string, names writerNames) error {
 	text, err := input.ReadText(path, 2*client.MaxReceipt) // UTF-16 doubles the size
 	if err != nil {
 		return err
@@ -188,15 +198,15 @@ func (a *app) verifyReceipt(path, genesis, anchor string) error {
 	if o.Epochs, err = files.ReadEpochs(filepath.Dir(genesis), g); err != nil { // its mode is stricter than the genesis's
 		_ = printLine(a.err, "warning: the receipt is not compared with the history beside the genesis: %v", err) // there is nowhere to report a failure
 	}
-	var verdict receiptVerdict
+	verdict := receiptVerdict{ClientNames: names.byText()}
 	verdict.Receipt, err = client.VerifyReceiptWith(g, text, o)
 	switch {
 	case errors.Is(err, client.ErrInvalidReceipt):
 		verdict.Error = path + ": " + err.Error()
 	case err != nil:
 		return err
-	case verdict.Receipt.Range == nil:
-		return advice.Refuse("check it with client.VerifyReceipt and the cluster's state machine", "%s is not the receipt of a key or range", path)
+	case verdict.Receipt.Range == nil && verdict.Receipt.History == nil:
+		return advice.Refuse("check it with client.VerifyReceipt and the cluster's state machine", "%s is not the receipt of a key, a range or a history", path)
 	default:
 		verdict.Valid, verdict.Warnings, verdict.DirectoryVersion = true, verdict.Receipt.Warnings, verdict.Receipt.DirectoryVersion
 		if verdict.Receipt.InTable() && verdict.Receipt.Table == nil {
@@ -207,18 +217,18 @@ func (a *app) verifyReceipt(path, genesis, anchor string) error {
 	if a.format == "json" {
 		err = writeJSON(a.out, verdict)
 	} else {
-		_, err = io.WriteString(a.out, verdict.text(g.Name))
+		_, err = io.WriteString(a.out, verdict.text(g.Name, names))
 	}
 	return judged(verdict.Valid, err)
 }
 
 // text quotes every key and value, because the receipt's author may have chosen them.
-func (v receiptVerdict) text(cluster string) string {
+func (v receiptVerdict) text(cluster string, names writerNames) string {
 	if !v.Valid {
 		return v.Error + "\n"
 	}
 	var b strings.Builder
-	r, op := v.Receipt, *v.Receipt.Range
+	r := v.Receipt
 	fmt.Fprintf(&b, "valid: cluster %q, keyspace %q, revision %d, certified at %s by group %d in epoch %d\n", cluster, r.Keyspace, r.Revision, r.Time.Format(time.RFC3339), r.Group, r.Epoch)
 	if t := r.Table; t != nil {
 		fmt.Fprintf(&b, "table %q of keyspace %q, as of %s: only its shard %s holds these keys\n", t.Name, t.Keyspace, t.Time.Format(time.RFC3339), t.Shard)
@@ -226,12 +236,17 @@ func (v receiptVerdict) text(cluster string) string {
 	for _, warning := range v.Warnings {
 		fmt.Fprintf(&b, "warning: %s\n", warning)
 	}
+	if h := r.History; h != nil {
+		fmt.Fprintf(&b, "history of key %q:\n%s%s", h.Key, names.versionLines(h.Versions), historyBounds(h, len(h.Versions)))
+		return b.String()
+	}
+	op := *r.Range
 	fmt.Fprintf(&b, "%s: %d found\n", describeRange(op), r.Reply.Count)
-	for _, p := range r.Reply.KVs {
+	for i, p := range r.Reply.KVs {
 		if fmt.Fprintf(&b, "%q", p.Key); !op.KeysOnly {
 			fmt.Fprintf(&b, " = %q", p.Value)
 		}
-		fmt.Fprintf(&b, " (modified at revision %d)\n", p.Mod)
+		fmt.Fprintf(&b, " (modified at revision %d, %s)\n", p.Mod, names.describe(r.Writers[i], false))
 	}
 	if omitted := r.Reply.Count - int64(len(r.Reply.KVs)); omitted > 0 {
 		fmt.Fprintf(&b, "the read's limit or filters omit %d; see -w json\n", omitted)

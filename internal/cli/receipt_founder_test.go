@@ -29,7 +29,7 @@ func TestFounderCannotForgeAReceipt(t *testing.T) {
 		{"true.json", alone, file("anchor.json"), "in epoch 3\nkey \"owner\": 1 found\n\"owner\" = \"alice\""},
 	} {
 		var out strings.Builder
-		err := (&app{out: &out}).verifyReceipt(file(x.receipt), x.genesis, x.anchor)
+		err := (&app{out: &out}).verifyReceipt(file(x.receipt), x.genesis, x.anchor, nil)
 		if (err == errBad) != strings.HasPrefix(x.want, "invalid") || !strings.Contains(out.String(), x.want) {
 			t.Errorf("%+v: %v, %s", x, err, &out)
 		}
@@ -38,7 +38,7 @@ func TestFounderCannotForgeAReceipt(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out, stderr strings.Builder
-	if err := (&app{out: &out, err: &stderr}).verifyReceipt(file("true.json"), alone, ""); err != nil || !strings.Contains(stderr.String(), "not compared") {
+	if err := (&app{out: &out, err: &stderr}).verifyReceipt(file("true.json"), alone, "", nil); err != nil || !strings.Contains(stderr.String(), "not compared") {
 		t.Errorf("with an unreadable history: %v, %s", err, &stderr)
 	}
 }

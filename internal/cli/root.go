@@ -217,7 +217,7 @@ Common flags have an environment variable, such as TAGMA_KEYSPACE for --keyspace
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.PersistentFlags().StringVarP(&a.format, "write-out", "w", "simple", "output `format`: simple, json, table or fields")
-	addSection(root, "Key-value", a.putCmd(), a.getCmd(), a.delCmd(), a.txnCmd(), a.watchCmd(), a.tableCmd(), a.compactionCmd(), a.defragCmd(), a.leaseCmd(), a.lockCmd(), a.electCmd(), a.receiptCmd())
+	addSection(root, "Key-value", a.putCmd(), a.getCmd(), a.delCmd(), a.txnCmd(), a.watchCmd(), newHistoryCmd(a), a.tableCmd(), a.compactionCmd(), a.defragCmd(), a.leaseCmd(), a.lockCmd(), a.electCmd(), a.receiptCmd())
 	addSection(root, "Cluster", a.server(a.demoCmd()), a.planCmd(), a.initCmd(), a.server(a.explainEtcdFlags(a.startCmd())), a.server(a.explainEtcdFlags(a.gatewayCmd())), a.statusCmd(), a.nodeCmd(), a.groupsCmd(), a.keyspaceCmd(), a.moveCmd(), a.upgradeCmd(), a.configCmd(), a.evidenceCmd())
 	addSection(root, "Governance", a.keygenCmd(), a.adoptCmd(), a.proposalCmd(), a.operatorCmd(), a.clientCmd())
 	addSection(root, "Authentication", a.authCmd(), a.userCmd(), a.roleCmd())

@@ -34,7 +34,7 @@ func (a *app) addTableFlags(root *cobra.Command) {
 	}
 	for _, cmd := range root.Commands() {
 		switch cmd.Name() {
-		case "put", "get", "del", "txn", "watch", "load", "dump", "bench":
+		case "put", "get", "del", "txn", "watch", "history", "load", "dump", "bench":
 			add(cmd)
 			addRaw(cmd)
 		case "restore":

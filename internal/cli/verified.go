@@ -40,18 +40,24 @@ func (v *verifiedFlags) check(f *pflag.FlagSet) error {
 		return usage("use a duration such as 5s, or omit it for any age", "--max-age %v is not positive", v.maxAge)
 	case !f.Changed("receipt"):
 		return nil
-	case v.receipt == "":
-		return usage("name a new file", "--receipt is empty")
 	}
 	for _, name := range []string{"keys-only", "count-only", "limit", "min-mod-rev", "max-mod-rev", "min-create-rev", "max-create-rev"} {
 		if flag := f.Lookup(name); flag.Value.String() != flag.DefValue {
 			return usage("omit it, and make the range as narrow as you need", "a receipt would reveal what --%s leaves out", name)
 		}
 	}
-	if _, err := os.Lstat(v.receipt); err == nil {
-		return advice.Refuse("name a new file for the receipt", "%s already exists", v.receipt)
+	return checkNewReceipt(v.receipt)
+}
+
+// checkNewReceipt refuses a value of --receipt that cannot become a new file.
+func checkNewReceipt(path string) error {
+	if path == "" {
+		return usage("name a new file", "--receipt is empty")
 	}
-	_, err := os.Stat(filepath.Dir(v.receipt))
+	if _, err := os.Lstat(path); err == nil {
+		return advice.Refuse("name a new file for the receipt", "%s already exists", path)
+	}
+	_, err := os.Stat(filepath.Dir(path))
 	return err
 }
 

@@ -65,6 +65,9 @@ func (u *undo) mistakeAndRevert(ctx context.Context) error {
 	if err := u.write(ctx, undoBad); err != nil {
 		return err
 	}
+	if err := u.checkWriter(ctx); err != nil {
+		return err
+	}
 	then, err := u.readAt(ctx, at)
 	if err != nil {
 		return err
@@ -96,6 +99,28 @@ func (u *undo) write(ctx context.Context, writes keyValues) error {
 		if _, err := route.Execute(ctx, op); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkWriter requires that a key's history begins with the mistake, and names this client.
+func (u *undo) checkWriter(ctx context.Context) error {
+	key := []byte(u.prefix + "changed")
+	route, err := u.data.route(ctx, key)
+	if err != nil {
+		return err
+	}
+	h, err := route.KeyHistory(ctx, key, "")
+	if errors.Is(err, kv.CodeMalformed) { // the cluster is not upgraded yet
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if len(h.Versions) == 0 || string(h.Versions[0].KV.Value) != undoBad["changed"] {
+		return model.Durability.Violated("the history of %s is %+v", key, h)
+	}
+	if w := h.Versions[0].Writer; w != nil && w.Client != kv.WriterKeyOf(route.ControlPlane().Key()) {
+		return model.Durability.Violated("the history of %s names the writer %+v", key, w)
 	}
 	return nil
 }

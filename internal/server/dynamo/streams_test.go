@@ -339,19 +339,27 @@ func TestRemovalOfAnExpiredItemIsTheServices(t *testing.T) {
 	inVirtualTime(t, func(_ *testing.T, g *gateway) {
 		g.maintain()
 		c := g.createStreamed(1, "KEYS_ONLY")
-		g.do("UpdateTimeToLive", `{"TableName": "items", "TimeToLiveSpecification": {"Enabled": true, "AttributeName": "until"}}`)
+		const setTTL = `{"TableName": "items", "TimeToLiveSpecification": {"Enabled": %t, "AttributeName": "until"}}`
+		g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": "late"}, "until": {"N": "%d"}}}`, time.Now().Unix()-1)
+		g.remove("late") // its time has passed, but a client deletes it
+		g.do("UpdateTimeToLive", setTTL, true)
 		for _, id := range []string{"expired", "deleted"} {
 			g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": %q}, "until": {"N": "%d"}}}`, id, time.Now().Unix()+3)
 		}
 		g.remove("deleted")
 		testcluster.Until(g, "the item has expired", func() bool { return g.get("expired") == nil })
-		records := c.readAll(1000)
-		g.expectRecords(records, "INSERT expired >", "REMOVE expired >", "INSERT deleted >", "REMOVE deleted >")
-		for _, r := range records {
-			if service := r.UserIdentity.Type == "Service" && r.UserIdentity.PrincipalID == "dynamodb.amazonaws.com"; service != (r.String() == "REMOVE expired >") {
-				g.Errorf("%s has the identity %+v", r, r.UserIdentity)
+		expectIdentities := func() {
+			records := c.readAll(1000)
+			g.expectRecords(records, "INSERT late >", "REMOVE late >", "INSERT expired >", "REMOVE expired >", "INSERT deleted >", "REMOVE deleted >")
+			for _, r := range records {
+				if service := r.UserIdentity.Type == "Service" && r.UserIdentity.PrincipalID == "dynamodb.amazonaws.com"; service != (r.String() == "REMOVE expired >") {
+					g.Errorf("%s has the identity %+v", r, r.UserIdentity)
+				}
 			}
 		}
+		expectIdentities()
+		g.do("UpdateTimeToLive", setTTL, false)
+		expectIdentities()
 	})
 }
 

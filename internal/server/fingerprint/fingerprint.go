@@ -41,6 +41,9 @@ func compute(version int) wire.Digest {
 	for _, ops := range workload() {
 		r.order(keyspace, ops...)
 	}
+	if protocol.Has(version, protocol.Writers) {
+		r.order(keyspace, writerWorkload()...)
+	}
 	if protocol.Has(version, protocol.Transactions) {
 		r.transact()
 	}

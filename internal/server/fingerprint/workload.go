@@ -47,3 +47,13 @@ func workload() [][][]byte {
 	}
 	return requests
 }
+
+// writerWorkload reads the writers that workload has left.
+func writerWorkload() [][]byte {
+	key := []byte("key/006")
+	return [][]byte{
+		kv.DeleteRange{Interval: kv.Key(key), Expired: true}.Encode(),
+		kv.Versions{Key: key}.Encode(),
+		kv.Changes{From: kv.Position{Revision: 200}, To: 202, Writers: true}.Encode(),
+	}
+}

@@ -137,67 +137,6 @@ func (x *reader) showPage(reply kv.RangeReply, revision int64) keyPage {
 	return page
 }
 
-type history struct {
-	Key       shown     `json:"key"`
-	Versions  []version `json:"versions"`               // newest first
-	Older     int64     `json:"older,string,omitempty"` // revision at which the next page starts
-	Compacted bool      `json:"compacted"`              // older versions are gone
-}
-
-type version struct {
-	Version  int64  `json:"version"`
-	Revision int64  `json:"revision,string"`
-	Lease    string `json:"lease,omitempty"`
-	Value    shown  `json:"value"` // of an item, only its size
-	Item     *item  `json:"item,omitempty"`
-}
-
-// history walks from "revision", or else from the reader's time, back to the key's creation.
-func (c *connection) history(r *http.Request) (h history, _ error) {
-	x, err := c.reader(r)
-	if err != nil {
-		return h, err
-	}
-	at, err := strconv.ParseInt("0"+r.FormValue("revision"), 10, 64)
-	if err != nil {
-		return h, badRequest("the revision must be a positive number")
-	}
-	if at == 0 {
-		if at, err = x.revision(r.Context()); err != nil {
-			return h, err
-		}
-	}
-	h = history{Key: show(x.key), Versions: []version{}}
-	for range versionsPerPage {
-		reply, _, err := x.holder.Range(r.Context(), kv.Range{Interval: kv.Interval{Key: x.key}, Revision: at})
-		if h.Compacted = errors.Is(err, kv.CodeCompacted); h.Compacted {
-			return h, nil
-		} else if len(reply.KVs) == 0 {
-			return h, err
-		}
-		pair := reply.KVs[0]
-		if h.Versions, at = append(h.Versions, x.showVersion(pair)), pair.Mod-1; pair.Version == 1 {
-			return h, nil
-		}
-	}
-	h.Older = at
-	return h, nil
-}
-
-func (x *reader) showVersion(pair kv.KV) version {
-	v := version{Version: pair.Version, Revision: pair.Mod, Value: shown{Bytes: len(pair.Value)}}
-	if pair.Lease != 0 {
-		v.Lease = strconv.FormatInt(pair.Lease, 16)
-	}
-	if x.items != nil {
-		v.Item = showItem(x.items, pair, itemInFull)
-	}
-	if v.Item == nil {
-		v.Value = show(pair.Value)
-	}
-	return v
-}
-
 type receipt struct {
 	Group    uint64 `json:"group"`
 	Revision int64  `json:"revision,string"`

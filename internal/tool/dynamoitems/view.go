@@ -38,6 +38,32 @@ func Select(table *schema.Table, key string, isPrefix bool) (_ *Selection, err e
 	return s, err
 }
 
+// SelectOne is Select for exactly one item, whose row is then Rows.Key.
+func SelectOne(table *schema.Table, text string) (*Selection, error) {
+	key, err := wholeKey(table, text)
+	if err != nil {
+		return nil, err
+	}
+	row, err := table.RowOfKey(key)
+	if err != nil {
+		return nil, plain(err)
+	}
+	return &Selection{Table: table, Rows: kv.Key(row)}, nil
+}
+
+// wholeKey reads DynamoDB JSON, or the Text of a partition key.
+func wholeKey(table *schema.Table, text string) (attr.Map, error) {
+	if IsJSONKey(text) {
+		return parseItem([]byte(text))
+	}
+	partition := table.Key.Partition[0]
+	value, err := parseScalar(partition.Type, text)
+	if err != nil {
+		return nil, fmt.Errorf("the partition key %q %w", partition.Name, err)
+	}
+	return attr.Map{partition.Name: value}, nil
+}
+
 // IsJSONKey reports whether Select reads a key as DynamoDB JSON.
 func IsJSONKey(key string) bool { return strings.HasPrefix(strings.TrimSpace(key), "{") }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/node/internal/backup"
 )
@@ -53,6 +54,10 @@ func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ *stagedDr
 	if running := p.upload.directory.Policy.MachineVersion(); s.MachineVersion > running { // [I14]
 		return nil, advice.Refuse(fmt.Sprintf("run `tagma upgrade --machine %d` first, or use an earlier backup", s.MachineVersion),
 			"the backup has version %d of the state machine, and the cluster runs version %d", s.MachineVersion, running)
+	}
+	if running := max(p.upload.directory.Policy.Protocol, protocol.OldestServed); s.Protocol > running { // nodes of the last release would misread its rows
+		return nil, advice.Refuse("run `tagma upgrade` first, or use an earlier backup",
+			"the backup has protocol version %d, and the cluster runs version %d", s.Protocol, running)
 	}
 	x.noteOrigin(x.upload.directory)
 	if x.DryRun != nil {

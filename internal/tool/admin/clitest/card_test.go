@@ -38,7 +38,7 @@ const (
 // withoutOperatorKey lists the commands that never use an operator's key, with their subcommands.
 // The card's operator must run every other command of the CLI reference.
 var withoutOperatorKey = []string{"auth", "backup ls", "backup prune", "bench", "check", "client credentials", "compaction", "completion", "defrag", "del", "demo", "dump",
-	"elect", "evidence verify", "gateway", "get", "import", "init", "keygen client", "keygen node", "lease", "load", "lock", "plan", "put",
+	"elect", "evidence verify", "gateway", "get", "history", "import", "init", "keygen client", "keygen node", "lease", "load", "lock", "plan", "put",
 	"receipt verify", "revert", "role", "sim", "snapshot", "start", "table", "txn", "user", "verify", "version", "watch"}
 
 // card is an SSH agent whose key is on a smart card, with a person who confirms each signature.

@@ -100,7 +100,9 @@ function keyHistory(subject, at, here) {
     loaded(query("history", { ...subject, at, revision }, { once: !!at }), (history) => [
       !history.versions[0]?.item && h("p.key", h("b", history.key.text)),
       history.versions.map(versionBlock),
-      history.compacted ? h("p.muted", "Older versions have been compacted.") : history.versions.length === 0 && h("p.muted", at ? "This key did not exist then." : "This key does not exist."),
+      history.restored && h("p.muted", `A restore or a recovery at revision ${history.restored} may have lost versions from before it.`),
+      history.compacted ? h("p.muted", history.complete_from ? `Versions before revision ${history.complete_from} may have been compacted.` : "Older versions have been compacted.")
+        : history.versions.length === 0 && h("p.muted", at ? "This key did not exist then." : "This key does not exist."),
       h("p.shortcuts", revision && h("a", { href: here({ key }) }, "Newest versions"), history.older && h("a", { href: here({ key, revision: history.older }) }, "Older versions")),
     ]),
   ];
@@ -118,9 +120,18 @@ const receiptBlock = ({ group, revision, exists, file }) =>
     h("a", { download: "receipt.json", href: `data:application/json,${encodeURIComponent(file)}` }, "Download the receipt"),
     ", and check it offline with ", h("code", "tagma receipt verify"), ".");
 
-const versionBlock = ({ version, revision, lease, value, item }) => [
+const causes = { ttl: "for its TTL, by", "lease-revoked": "with its lease, by", "lease-expired": "when its lease expired; put by", recovery: "in a recovery, from a put by" };
+
+const writerLine = (w) =>
+  h("p.muted.writer", !w ? "Writer unknown" : [`${w.time} · ${causes[w.cause] ?? "by"} `, w.name && h("b", `${w.name} `), w.client ? h("code", w.client) : "an unknown client",
+    w.user && [w.delegated ? " on behalf of user " : " as user ", h("b", w.user)]]);
+
+const versionBlock = (v) => (v.version ? putBlock(v) : [h("h3", "Deleted", h("span.muted", ` · revision ${v.revision}`)), writerLine(v.writer)]);
+
+const putBlock = ({ version, revision, lease, value, item, writer }) => [
   h("h3", `Version ${version}`, h("span.muted", ` · revision ${revision} · ${bytes(value.bytes)}`, lease && ` · lease ${lease}`, " "),
     value.escaped && badge("plain", "shown with escapes"), value.cut && badge("warn", "first 64 KiB")),
+  writerLine(writer),
   item ? itemBlock(item) : h("pre", value.text),
 ];
 
