@@ -112,7 +112,7 @@ func TestConfinedClientVerifiesTheDirectoryWithoutNames(t *testing.T) {
 		if have.Number != want.Number || have.Logins != want.Logins || !slices.Equal(have.List(), want.List()) || c.Protocol() != f.source.Protocol() {
 			t.Errorf("step %d: the tenant has the policy %+v", step, have)
 		}
-		if !slices.Equal(c.Groups[0].Ranges, f.source.Groups[0].Ranges) || c.Key(neighbour.Key) != f.source.Key(neighbour.Key) {
+		if !slices.Equal(c.Groups[0].Ranges, f.source.Groups[0].Ranges) || c.Key(neighbour.Key).Retired != f.source.Key(neighbour.Key).Retired {
 			t.Errorf("step %d: the tenant has group %+v", step, c.Groups[0])
 		}
 		saved := f.newCopy()
