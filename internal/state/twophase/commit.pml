@@ -19,10 +19,12 @@
  *   SECOND     a second transaction writes the same keys, with the keyspaces in reverse order; all
  *              compares hold, and the second is not cancelled and stays within its deadline
  *   LOCKFREE   the snapshot of READERS is a transaction that reads without locks
+ *   TIMES      protocol 9: votes and decisions carry a time, and a reader reads every keyspace at a
+ *              past time T; a time is one bit, which says whether it is T or later
  *   BUG_...    plants a bug; EXPECT then names the only property that is checked
  */
 
-mtype = { I20, Knowledge, I21Read, I21Snapshot, I21Order, I22, Waiter };
+mtype = { I20, Knowledge, I21Read, I21Snapshot, I21Order, I22, Waiter, WholePast, TimeOrder };
 
 #ifndef EXPECT
 #define EXPECT 0
@@ -100,6 +102,12 @@ typedef Ledger {
 	 */
 	short said[N];
 	byte applied;          /* the branch that its keys show, or Unknown */
+#ifdef TIMES
+	bit agreed, used;      /* its agreed time, and the latest that it has used */
+	bit carries;           /* the time of its vote or, at the coordinator, the latest of the votes so far */
+	bit dated;             /* the time of the part's writes */
+	bit read, saw;         /* the reader has been here, and has seen those writes */
+#endif
 };
 
 /* Each transaction has times of its own, which covers every order of the deadlines. */
@@ -211,6 +219,23 @@ inline hear(k, p) {
 	forgetTallies(k, p, p)
 }
 
+#ifdef TIMES
+#define keyspaceTime(k) (ks[k].agreed || ks[k].used)
+
+/* A notice has the time that its sender's record has, which no longer changes once it is said. */
+inline date(k) {
+#ifdef BUG_PART_TAKES_OWN_TIME
+	ks[k].dated = keyspaceTime(k);
+#else
+	ks[k].dated = ks[0].carries;
+#endif
+#ifndef BUG_DECISION_RAISES_NO_TIME
+	ks[k].used = ks[k].used || ks[k].dated;
+#endif
+	skip
+}
+#endif
+
 inline release(k, o) {
 	if
 	:: o != Aborted && !is(k, Switched) -> /* nobody reads what is written to a pointer */
@@ -218,6 +243,9 @@ inline release(k, o) {
 		own.second = own.second || overtaken(k);
 #ifdef SECOND
 		require(I21Order, !txns[0].second || !txns[1].second);
+#endif
+#ifdef TIMES
+		date(k);
 #endif
 		ks[k].applied = o
 	:: else
@@ -262,6 +290,9 @@ inline Prepare(k, compares) {
 	printf("%d: Prepare, holds %d\n", k, compares);
 	ks[k].stage = (k == 0 -> Collecting : Voting);
 	ks[k].holds = compares;
+#ifdef TIMES
+	ks[k].carries = keyspaceTime(k);
+#endif
 	notice = says(k);
 	tell(k, notice)
 }
@@ -289,6 +320,9 @@ inline Abort(k) {
 inline Count(k, p, kind) {
 	printf("%d: Count the vote of %d\n", k, p);
 	ks[k].holds = ks[k].holds && plain(kind) == VoteThen;
+#if defined(TIMES) && !defined(BUG_DECISION_IGNORES_VOTES)
+	ks[k].carries = ks[k].carries || ks[p].carries;
+#endif
 	hear(k, p);
 	if
 	:: ks[k].heard == peers(k) -> Commit(k)
@@ -640,6 +674,39 @@ end:	do
 }
 #endif
 
+#ifdef TIMES
+#ifdef BUG_PAST_READ_BY_HOST_CLOCK
+#define reached(k) true
+#else
+#define reached(k) ks[k].agreed
+#endif
+
+/* AdmitPast. The child of a split has no locks. */
+#ifdef BUG_PAST_READ_IGNORES_VOTES
+#define admitsPast(k) true
+#else
+#define admitsPast(k) (!locked(k) || ks[k].carries || is(k, Switched))
+#endif
+
+#define showsPast(k) (ks[k].applied != Unknown && !ks[k].dated)
+
+proctype pastReader(byte tx, k) provided (!settled) {
+end:	do
+	:: d_step { !ks[k].agreed -> printf("%d: agreed time reaches T\n", k); ks[k].agreed = true }
+	:: d_step {
+		served(k) && reached(k) && admitsPast(k) && !ks[k].read ->
+		printf("%d: the read at T sees %d\n", k, showsPast(k));
+		ks[k].read = true;
+		ks[k].saw = showsPast(k);
+		for (i : 0 .. N - 1) { require(WholePast, !ks[i].read || ks[i].saw == ks[k].saw) }
+		skip
+	}
+	/* An ordinary write replaces the part's, and takes the keyspace's time. */
+	:: d_step { served(k) && ks[k].applied != Unknown -> require(TimeOrder, keyspaceTime(k) || !ks[k].dated) }
+	od
+}
+#endif
+
 /* repeat is one pass of every repeater, with the answers. If late, the clocks have passed the deadline. */
 inline repeat(late) {
 	for (from : 0 .. N - 1) {
@@ -746,6 +813,9 @@ init {
 #endif
 #ifdef WAITER
 			run waiter(0, k);
+#endif
+#ifdef TIMES
+			run pastReader(0, k);
 #endif
 			skip
 		}
