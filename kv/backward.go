@@ -9,10 +9,10 @@ import (
 // backwardScan visits keys in descending order. It meets the versions of each from the oldest to
 // the newest, and so knows the right one only when it has passed them.
 type backwardScan struct {
-	store    *store
-	revision int64
-	pending  pendingDeletes
-	yield    func(row) bool
+	store   *store
+	cut     cutoff
+	pending pendingDeletes
+	yield   func(row) bool
 
 	current  row // the key being passed, with its newest version so far; mod is 0 without one
 	versions int // of that key so far
@@ -22,7 +22,7 @@ type backwardScan struct {
 
 // visitBack is visitStored in descending order, for the keys whose rows are in [lo, hi).
 func (s *store) visitBack(lo, hi []byte, revision int64, pending pendingDeletes, yield func(row) bool) {
-	b := backwardScan{store: s, revision: revision, pending: pending, yield: yield}
+	b := backwardScan{store: s, cut: cutoff{store: s, revision: revision}, pending: pending, yield: yield}
 	for hi != nil && bytes.Compare(lo, hi) < 0 {
 		more := true
 		b.current, b.resume = row{}, nil
@@ -53,7 +53,7 @@ func (b *backwardScan) step(key []byte) bool {
 		s.rest = keyOf(stem)
 		return false
 	}
-	if mod <= b.revision {
+	if !b.cut.excludes(stem, mod) {
 		b.current.mod, b.current.sub, b.current.kind = mod, sub, kind
 	}
 	b.versions++
@@ -71,7 +71,7 @@ func (b *backwardScan) step(key []byte) bool {
 func (b *backwardScan) seekVersion() {
 	r := &b.current
 	b.store.left -= patience
-	keyscan.Scan(b.store.rows, at(bytes.Clone(r.stem), b.revision), past(bytes.Clone(r.stem)), func(key []byte, _ int) bool {
+	keyscan.Scan(b.store.rows, at(bytes.Clone(r.stem), b.cut.of(r.stem)), past(bytes.Clone(r.stem)), func(key []byte, _ int) bool {
 		_, r.mod, r.sub, r.kind = splitVersion(key)
 		return false
 	})
@@ -83,7 +83,7 @@ func (b *backwardScan) finishKey() bool {
 	if r.mod == 0 {
 		return true
 	}
-	if v, ok := b.dead.vacancyAt(b.store, &r, b.revision); ok {
+	if v, ok := b.dead.vacancyAt(b.store, &r, b.cut.revision); ok {
 		b.resume = v.lo
 		return false
 	}

@@ -142,5 +142,5 @@ func TestPartObeysTheRulesOfADescriptor(t *testing.T) {
 	}
 	commit := mendCall(kv.Txn{Then: writes}, now)
 	commit.Keyspace, commit.Permanent = []byte(home), true
-	kv.Machine{}.CommitPart(r, commit)
+	kv.Machine{}.CommitPart(r, commit, 0)
 }

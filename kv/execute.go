@@ -242,6 +242,9 @@ func (s *store) dispatch(op Op) (Reply, Code) {
 	case GetShard:
 		return s.shardReply(), CodeOK
 	case GetHistory:
+		if op.Final {
+			return s.finalHistory(op)
+		}
 		return s.getHistory(op), CodeOK
 	case SetRetention:
 		return s.setRetention(op)

@@ -30,6 +30,8 @@ var opFeatures = [256]protocol.Feature{
 	opWritersLog: protocol.Writers,
 	opVersions:   protocol.Writers,
 
+	opFinalHistory: protocol.KeyspaceTimes,
+
 	opSetRetention: protocol.TableHistories,
 	opGetRetention: protocol.TableHistories,
 

@@ -1,24 +1,31 @@
 package kv
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/machine"
 )
 
 const (
-	opGetHistory = 37
+	opGetHistory   = 37
+	opFinalHistory = 94 // a GetHistory with Final
 
 	maxDated = 1024 // revisions of one GetHistory
 )
 
 // GetHistory reads what a keyspace knows about its history, and translates between times and
 // revisions. Every user may send it. It needs protocol version 8. To read a keyspace as it was
-// at some time, use Client.RevisionAt of package client, which also checks the group's clock.
+// at some time, use Client.MomentAt of package client.
 type GetHistory struct {
 	At        int64   // unless 0, a time to resolve, in seconds since 1970
 	Revisions []int64 // to date: ascending, and at most 1,024
+	// Final asks for an answer for At that no later write can change. It waits for the transactions
+	// across keyspaces that may be dated before At. It needs At, and protocol version 9.
+	Final bool
 }
 
 // HistoryReply answers GetHistory. Its times are in seconds since 1970, by the group's clock.
@@ -38,27 +45,47 @@ type HistoryReply struct {
 	// Revision has all changes from before At, and none from At or later. It is 0 if that is
 	// true of the present revision, or if At is refused.
 	Revision int64
+
+	Final *Finality // nil unless it was asked for
+}
+
+// Finality says whether the answer for a time is final. If so, and the time is not refused, HistoryReply.Revision is never 0.
+type Finality struct {
+	// EarlyMillis is how far agreed time is before At. Unless it is 0, the answer is not final. Agreed time
+	// stands still in an idle group, so ask again in an ordered request.
+	EarlyMillis int64
+	// Whole says that all changes from At on are dated under protocol version 9. If that holds in every keyspace
+	// of a transaction, reads with Range.Before have all of it or none.
+	Whole bool
 }
 
 // Encode implements Op.
 func (op GetHistory) Encode() []byte { return encoded(op) }
 
 func (op GetHistory) encode(w *wire.Writer) {
-	w.U8(opGetHistory)
+	w.U8(historyCode(op.Final))
 	w.I64(op.At)
 	encodeNumbers(w, op.Revisions)
 }
 
-func (d *decoder) getHistory() Op {
-	op := GetHistory{At: d.I64(), Revisions: d.numbers(maxDated)}
-	if op.At < 0 || !slices.IsSorted(op.Revisions) {
+func historyCode(final bool) uint8 {
+	if final {
+		return opFinalHistory
+	}
+	return opGetHistory
+}
+
+func (d *decoder) getHistory(code uint8) Op {
+	op := GetHistory{At: d.I64(), Revisions: d.numbers(maxDated), Final: code == opFinalHistory}
+	lacksTime := op.Final && op.At == 0
+	if op.At < 0 || lacksTime || !slices.IsSorted(op.Revisions) {
 		d.Fail()
 	}
 	return op
 }
 
 func (r HistoryReply) encode(w *wire.Writer) {
-	w.U8(opGetHistory)
+	w.U8(historyCode(r.Final != nil))
 	w.I64(r.Compacted)
 	w.I64(r.Generation)
 	encodeNumbers(w, r.Splits)
@@ -66,11 +93,19 @@ func (r HistoryReply) encode(w *wire.Writer) {
 	w.I64(r.Oldest)
 	w.I64(r.Next)
 	w.I64(r.Revision)
+	if r.Final != nil {
+		w.I64(r.Final.EarlyMillis)
+		w.Bool(r.Final.Whole)
+	}
 }
 
-func (d *decoder) historyReply() Reply {
-	return HistoryReply{Compacted: d.I64(), Generation: d.I64(), Splits: d.numbers(shard.MaxDepth), Seconds: d.numbers(maxDated),
+func (d *decoder) historyReply(code uint8) Reply {
+	reply := HistoryReply{Compacted: d.I64(), Generation: d.I64(), Splits: d.numbers(shard.MaxDepth), Seconds: d.numbers(maxDated),
 		Oldest: d.I64(), Next: d.I64(), Revision: d.I64()}
+	if code == opFinalHistory {
+		reply.Final = &Finality{EarlyMillis: d.I64(), Whole: d.Bool()}
+	}
+	return reply
 }
 
 func encodeNumbers(w *wire.Writer, list []int64) {
@@ -106,6 +141,24 @@ func (s *store) getHistory(op GetHistory) HistoryReply {
 		reply.Revision = first.revision
 	}
 	return reply
+}
+
+// finalHistory answers a GetHistory with Final. A final answer does not depend on later writes, so replicas
+// that have executed different slots give the same.
+func (s *store) finalHistory(op GetHistory) (Reply, Code) {
+	reply := s.getHistory(op)
+	reply.Final = &Finality{EarlyMillis: max(1000*min(op.At, maxSecond)-s.clock().Call, 0)}
+	if reply.Final.EarlyMillis > 0 || reply.Next != op.At {
+		return reply, CodeOK
+	}
+	admitted, rows := twophase.Of(s.rows, false).AdmitPast(op.At)
+	machine.Pay(s.rows, patience+rows)
+	if !admitted {
+		return nil, CodeConflict // which the replica discards, as after waits
+	}
+	reply.Revision = cmp.Or(reply.Revision, s.revision)
+	reply.Final.Whole = op.At > s.currentTimeline(s.storedTimeline(), s.head, s.clock()).undated
+	return reply, CodeOK
 }
 
 // firstKnown returns the first second from a given one on that is in no blind span, or 0.

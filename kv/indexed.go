@@ -50,7 +50,7 @@ func (op *Range) countsSeparately() bool {
 	ascending := op.SortBy == TargetKey && !op.Descending
 	filtered := op.MinMod|op.MaxMod|op.MinCreate|op.MaxCreate != 0
 	continues := op.Part && op.Revision > 0
-	return (op.Limit > 0 || op.CountOnly) && !op.NoCount && !op.single() && ascending && !filtered && !continues
+	return (op.Limit > 0 || op.CountOnly) && !op.NoCount && !op.single() && ascending && !filtered && !continues && op.Before == 0
 }
 
 // rangeThenCount answers such a range.

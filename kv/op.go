@@ -150,6 +150,11 @@ type Range struct {
 	// read then costs only what it returns. CountOnly overrides it. It needs protocol version 4;
 	// package client reads with the count from an older cluster, except within a Txn.
 	NoCount bool
+
+	// Before, unless 0, is a time in seconds since 1970, and Revision is the keyspace's at that time. The read then also has
+	// the writes of transactions across keyspaces that are dated before it, but were applied after that revision.
+	// Client.MomentAt of package client returns both. It needs protocol version 9.
+	Before int64
 }
 
 // Relation is how a Compare wants the stored to relate to the given.

@@ -142,7 +142,12 @@ func (op Range) encode(w *wire.Writer) {
 	w.U8(uint8(op.SortBy))
 	w.Bool(op.Descending)
 	w.Bool(op.KeysOnly)
-	w.U8(op.counting())
+	if op.Before == 0 {
+		w.U8(op.counting())
+	} else {
+		w.U8(op.counting() + withBefore)
+		w.I64(op.Before)
+	}
 	w.Bool(op.Part)
 	w.I64(op.MinMod)
 	w.I64(op.MaxMod)
@@ -155,6 +160,8 @@ const (
 	pairsAndCount = iota
 	onlyCount
 	onlyPairs
+
+	withBefore // is added if Range.Before follows
 )
 
 func (op Range) counting() uint8 {
@@ -169,7 +176,15 @@ func (op Range) counting() uint8 {
 
 func (d *decoder) rangeOp() Range {
 	op := Range{Interval: d.interval(), Revision: d.I64(), Limit: d.I64(), SortBy: Target(d.enum(uint8(TargetValue))), Descending: d.Bool(), KeysOnly: d.Bool()}
-	switch d.enum(onlyPairs) {
+	counting := d.enum(withBefore + onlyPairs)
+	if counting >= withBefore {
+		d.require(protocol.KeyspaceTimes)
+		op.Before = d.I64()
+		if op.Before <= 0 || op.Revision <= 0 {
+			d.Fail()
+		}
+	}
+	switch counting % withBefore {
 	case onlyCount:
 		op.CountOnly = true
 	case onlyPairs:
@@ -331,8 +346,8 @@ func (d *decoder) opOf(code uint8) Op {
 		return d.versions()
 	case opLeaseKeys:
 		return LeaseKeys{ID: d.I64(), From: d.Bytes(MaxKey)}
-	case opGetHistory:
-		return d.getHistory()
+	case opGetHistory, opFinalHistory:
+		return d.getHistory(code)
 	case opLimits:
 		return GetLimits{}
 	case opReplay:

@@ -63,6 +63,7 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 	} else if op.MustHold {
 		return RefusalReply{Stale: true}, CodeOK
 	}
+	part.Second = s.voteSecond()
 	ledger.Prepare(m, part, reply.Holds)
 	return reply, CodeOK
 }
@@ -216,7 +217,8 @@ var _ twophase.Machine = Machine{}
 // CommitPart applies the writes that a Prepare has checked and stored, as one revision. Only
 // replicas call it, once the transaction has committed. No grant, access rule or limit applies any more.
 // They also call it to resume the expiry of a lease that has waited for the decision.
-func (Machine) CommitPart(rows machine.Rows, call machine.Call) {
+// second is the time of the decision, or 0 if it has none.
+func (Machine) CommitPart(rows machine.Rows, call machine.Call, second int64) {
 	before := readHead(rows)
 	call.Grants, call.Permanent = machine.Grants{}, false
 	s := newStore(rows, before, call)
@@ -225,6 +227,10 @@ func (Machine) CommitPart(rows machine.Rows, call machine.Call) {
 	op, _ := d.decode(afterWriter(call.Op))
 	if expired, ok := op.(Revoke); ok {
 		s.resumeExpiry(expired.ID)
+		return
+	}
+	s.takeDecision(second)
+	if len(call.Op) == 0 { // the part has only read
 		return
 	}
 	writes, ok := op.(Txn)

@@ -69,14 +69,14 @@ func (s *store) visitRange(op Range, yield func(row) bool) {
 	} else if op.Part {
 		over = max(s.left-s.limitPart(), 0)
 	}
-	s.left, s.rest = s.left-over, nil
+	s.left, s.rest, s.datedBefore = s.left-over, nil, op.Before
 	if op.backward() && !op.single() {
 		lo, hi := op.bounds()
 		s.visitBack(lo, hi, revision, s.pending().affecting(op.Interval, revision), yield)
 	} else {
 		s.visit(op.Interval, revision, yield)
 	}
-	s.left += over
+	s.left, s.datedBefore = s.left+over, 0
 }
 
 // picker keeps the first pairs in the order of the answer that limit and room

@@ -249,8 +249,8 @@ func (d *decoder) reply() Reply {
 		return d.leasesReply()
 	case opLimits:
 		return Limits{Protocol: int(d.U16()), TxnOps: int(d.U32()), OpBytes: int(d.U32())}
-	case opGetHistory:
-		return d.historyReply()
+	case opGetHistory, opFinalHistory:
+		return d.historyReply(code)
 	case opChanges:
 		return d.changesReply()
 	case opVersions:

@@ -60,7 +60,10 @@ type store struct {
 
 	ignoresVacancies bool // scans pass every deleted key; see tryRanges
 
-	unstamped bool // commit records no timestamp
+	unstamped      bool     // commit records no timestamp
+	used           usedTime // see keyspaceSecond
+	decisionSecond int64    // unless 0, it dates the versions of a part
+	datedBefore    int64    // Range.Before of the range that is being visited
 
 	keyspace []byte
 	client   auth.PublicKey // who asks
@@ -196,11 +199,17 @@ func (s *store) visit(i Interval, revision int64, yield func(row) bool) {
 // visitStored is visit that knows only of the given pending deletes.
 func (s *store) visitStored(i Interval, revision int64, pending pendingDeletes, yield func(row) bool) {
 	lo, hi := i.bounds()
+	var pass struct { // one allocation
+		cut  cutoff
+		dead streak
+	}
+	cut, dead := &pass.cut, &pass.dead
+	cut.store, cut.revision = s, revision
 	if i.single() {
-		lo, hi = at(stem(i.Key), revision), past(stem(i.Key))
+		lo = stem(i.Key)
+		lo, hi = at(lo, cut.of(lo)), past(stem(i.Key))
 	}
 	var decided []byte // stem of the key whose version at the revision is known
-	var dead streak
 	for lo != nil && bytes.Compare(lo, hi) < 0 {
 		from, idle := lo, 0
 		lo = nil
@@ -214,14 +223,14 @@ func (s *store) visitStored(i Interval, revision int64, pending pendingDeletes, 
 				}
 				return false
 			}
-			if old || mod > revision {
+			if old || cut.excludes(stem, mod) {
 				if idle++; idle < patience {
 					return true
 				}
 				if lo = bytes.Clone(stem); old {
 					lo = past(lo)
 				} else {
-					lo = at(lo, revision)
+					lo = at(lo, cut.of(stem))
 				}
 				return false
 			}

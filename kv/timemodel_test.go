@@ -210,7 +210,7 @@ func (x *timeTrial) write() {
 		case 3:
 			l.do(x, kv.Txn{Compares: []kv.Compare{kv.Absent(key)}, Then: []kv.Op{put}, Else: []kv.Op{kv.DeleteRange{Interval: kv.Key(key)}}})
 		case 4:
-			kv.Machine{}.CommitPart(l.timedRows, x.callOf(kv.Txn{Then: []kv.Op{put}}))
+			kv.Machine{}.CommitPart(l.timedRows, x.callOf(kv.Txn{Then: []kv.Op{put}}), 0)
 		case 5:
 			l.do(x, kv.Skip{Revision: l.revision() + x.Int64N(3)})
 		case 6:

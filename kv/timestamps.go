@@ -9,11 +9,12 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
-// From protocol version 8 on, the first change in each second of Call.Time records a timestamp.
-// docs/internals/protocol/timestamps.md has the rules.
+// From protocol version 8 on, the first change in each second of Call.Time records a timestamp. From version 9 on,
+// that is a second of the keyspace's time (keyspacetime.go). docs/internals/protocol/timestamps.md has the rules.
 //
 //	timestamp  15 revision 8 → second 8
-//	timeline   16            → second 8, lostFrom 8, revision 8, oldest 8, trimmed 8, (from 8, to 8)…
+//	timeline   16            → second 8, lostFrom 8, revision 8, oldest 8, trimmed 8, (from 8, to 8)…, tail
+//	tail, from version 9 on  → decided 8, undated 8, 0
 //
 // Timestamps are keyed by revision, because compactions and streams look them up that way. Their
 // seconds ascend too, from the last one below the compacted revision on.
@@ -26,6 +27,8 @@ const (
 	// standingMillis is how far Call.Time may be ahead of the batch's own time before it counts as
 	// standing still. One primary may date its batches a time bound late, and the next a bound early.
 	standingMillis = 2000
+
+	timelineTail = 8 + 8 + 1 // bytes; only a timeline that has it is of odd length
 
 	maxSecond = 1 << 53 // later than any that a clock shows
 )
@@ -54,10 +57,14 @@ type timeline struct {
 	oldest   int64       // no timestamp is stored below this revision
 	trimmed  int64       // the compacted revision whose obsolete timestamps are all deleted
 	blind    []blindSpan // ascending and disjoint, at most maxBlindSpans
+
+	hasTail bool  // it was written under protocol version 9, and has the fields below
+	decided int64 // the second of the last decision that was after the keyspace's time
+	undated int64 // the last second with a change that may be dated differently in another keyspace
 }
 
 func (t *timeline) encode() []byte {
-	w := wire.Writer{B: make([]byte, 0, 5*8+16*len(t.blind))}
+	w := wire.Writer{B: make([]byte, 0, 5*8+16*len(t.blind)+timelineTail)}
 	for _, n := range [...]int64{t.newest.second, t.lostFrom, t.newest.revision, t.oldest, t.trimmed} {
 		w.I64(n)
 	}
@@ -65,10 +72,27 @@ func (t *timeline) encode() []byte {
 		w.I64(b.from)
 		w.I64(b.to)
 	}
+	if t.hasTail {
+		w.I64(t.decided)
+		w.I64(t.undated)
+		w.U8(0)
+	}
 	return w.B
 }
 
+// splitTimeline cuts the tail off a timeline's row. It is nil if there is none.
+func splitTimeline(value []byte) (front, tail []byte) {
+	if n := len(value) - timelineTail; len(value)%2 == 1 && n > 0 {
+		return value[:n], value[n:]
+	}
+	return value, nil
+}
+
 func decodeTimeline(value []byte) (t timeline) {
+	value, tail := splitTimeline(value)
+	if tail != nil {
+		t.hasTail, t.decided, t.undated = true, int64(binary.BigEndian.Uint64(tail)), int64(binary.BigEndian.Uint64(tail[8:]))
+	}
 	r := wire.NewReader(value)
 	t.newest.second, t.lostFrom, t.newest.revision, t.oldest, t.trimmed = r.I64(), r.I64(), r.I64(), r.I64(), r.I64()
 	for r.Left() > 0 && r.Err() == nil {
@@ -108,7 +132,7 @@ func (t *timeline) endLoss(second int64) {
 	}
 }
 
-// clocks are the times of a slot, in milliseconds since 1970. A read has only since.
+// clocks are the times of a slot, in milliseconds since 1970. In a read, all but since differ between replicas.
 type clocks struct {
 	Call    int64 // Call.Time
 	present int64 // of the batch, which is earlier while Call.Time stands still
@@ -141,6 +165,20 @@ func timelineOf(value []byte, h head, c clocks) timeline {
 	return t
 }
 
+// currentTimeline is timelineOf in the form of the group's protocol version.
+func (s *store) currentTimeline(value []byte, h head, c clocks) timeline {
+	t := timelineOf(value, h, c)
+	if !t.hasTail && protocol.Has(s.protocol, protocol.KeyspaceTimes) {
+		t.hasTail, t.undated = true, t.newest.second
+	}
+	return t
+}
+
+func (s *store) writeTimeline(value []byte) {
+	s.rows.Set(timelineKey, value)
+	s.used = usedTime{}
+}
+
 func (s *store) storedTimeline() []byte {
 	if value, ok := s.rows.Get(timelineKey); ok {
 		return value
@@ -153,23 +191,37 @@ func (s *store) recordTime(before head) {
 	if !protocol.Has(s.protocol, protocol.Timestamps) || s.shard == splitShard || s.unstamped {
 		return
 	}
-	c, value := s.clock(), s.storedTimeline()
-	if value != nil && binary.BigEndian.Uint64(value[8:]) == 0 { // no loss is open
-		if newest := int64(binary.BigEndian.Uint64(value)); c.Call/1000 <= newest && max(c.Call, 1000*newest)-c.present <= standingMillis {
-			return
-		}
+	c := s.clock()
+	upToDate := func(u usedTime) bool {
+		return u.settled && max(c.Call/1000, u.decided) <= u.stamped && !s.datesTooLate(c, u.stamped)
 	}
-	t := timelineOf(value, before, c)
-	stamps := value == nil || c.Call/1000 > t.newest.second
+	if upToDate(s.used) { // the writes have read the row already
+		return
+	}
+	value := s.storedTimeline()
+	if upToDate(usedTimeOf(value)) {
+		return
+	}
+	t := s.currentTimeline(value, before, c)
+	second := max(c.Call/1000, t.decided)
+	stamps := value == nil || second > t.newest.second
 	if stamps {
-		s.addStamp(&t, stamp{before.revision, c.Call / 1000})
+		s.addStamp(&t, stamp{before.revision, second})
 	}
-	if max(c.Call, 1000*t.newest.second)-c.present > standingMillis {
+	if s.datesTooLate(c, t.newest.second) {
 		t.addBlind(blindSpan{c.present/1000 + 1, t.newest.second}) // these would lack the change
 	}
 	if next := t.encode(); stamps || !slices.Equal(next, value) {
-		s.rows.Set(timelineKey, next)
+		s.writeTimeline(next)
 	}
+}
+
+// datesTooLate reports whether a change that is dated with a second is too far ahead of the clocks.
+func (s *store) datesTooLate(c clocks, second int64) bool {
+	if protocol.Has(s.protocol, protocol.KeyspaceTimes) {
+		return c.Call-c.present > standingMillis || 1000*second-c.Call > maxLeadMillis
+	}
+	return max(c.Call, 1000*second)-c.present > standingMillis
 }
 
 func (s *store) addStamp(t *timeline, x stamp) {
@@ -280,15 +332,20 @@ func (s *store) restoreTimeline(saved head) {
 		t = decodeTimeline(value)
 		t.endLoss(now)
 		t.addBlind(blindSpan{min(t.newest.second+1, now), now}) // the backup may end at any time after its last change
+		if protocol.Has(s.protocol, protocol.KeyspaceTimes) {
+			t.addBlind(blindSpan{now, t.newest.second}) // the backup's clock may be ahead by less than a decision can be
+			t.decided = 0
+		}
 	} else { // the backup's timestamps are obsolete, and may be from a later clock
 		t.addBlind(blindSpan{1, now})
+		t.hasTail = protocol.Has(s.protocol, protocol.KeyspaceTimes)
 	}
 	if s.compacted == s.revision {
 		s.addStamp(&t, stamp{s.revision - 1, now})
 	} else if now > t.newest.second {
 		s.addStamp(&t, stamp{saved.revision, now})
 	}
-	s.rows.Set(timelineKey, t.encode())
+	s.writeTimeline(t.encode())
 }
 
 // beginLoss follows the commit of a jump from a revision. After an offline recovery, the writes after the recovered
@@ -307,5 +364,5 @@ func (s *store) beginLoss(revision int64) {
 	}
 	t := decodeTimeline(value)
 	t.lostFrom = cmp.Or(t.lostFrom, known+1)
-	s.rows.Set(timelineKey, t.encode())
+	s.writeTimeline(t.encode())
 }

@@ -243,6 +243,9 @@ func TestUnchangedSince(t *testing.T) {
 
 func FuzzHistoryEncodings(f *testing.F) {
 	f.Add(kv.GetHistory{At: trialStart/1000 + 3, Revisions: []int64{-1, 2, 2, 7, math.MaxInt64}}.Encode())
+	f.Add(kv.GetHistory{At: trialStart/1000 + 3, Final: true}.Encode())
+	f.Add(kv.Range{Interval: everything, Revision: 3, Before: trialStart/1000 + 5}.Encode())
+	f.Add(kv.Result{Reply: kv.HistoryReply{Final: &kv.Finality{EarlyMillis: 1, Whole: true}}}.Encode())
 	f.Add(kv.Txn{Compares: []kv.Compare{kv.UnchangedSince([]byte("k"), 3)}}.Encode())
 	f.Add(kv.Result{Reply: kv.HistoryReply{Compacted: 1, Generation: 2, Splits: []int64{3, 4}, Seconds: []int64{5}, Oldest: 6, Next: 7, Revision: 8}}.Encode())
 	r := newTimedRows()

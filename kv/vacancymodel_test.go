@@ -90,7 +90,7 @@ func (c *vacancyTrial) write(from, count int, value string) {
 	}
 	switch way {
 	case 0:
-		kv.Machine{}.CommitPart(c.rows, c.call(txn))
+		kv.Machine{}.CommitPart(c.rows, c.call(txn), 0)
 	case 1:
 		c.do(imported)
 	default:

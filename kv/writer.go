@@ -170,7 +170,12 @@ func (w Writer) orNil() *Writer {
 }
 
 // writeSecond is the time that dates the operation's versions. No write takes its time from anywhere else.
-func (s *store) writeSecond() int64 { return s.clock().Call / 1000 }
+func (s *store) writeSecond() int64 {
+	if s.decisionSecond != 0 {
+		return s.decisionSecond
+	}
+	return s.keyspaceSecond()
+}
 
 // writer returns what the operation's next version records.
 func (s *store) writer() Writer {

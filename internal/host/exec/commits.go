@@ -55,7 +55,7 @@ func (s *commits) ledger(u *usage, create bool) *twophase.Ledger {
 	}
 	e.Held, e.Counts, e.Clients = s.held(u), &s.c.x.transactions, &s.clients
 	e.Send = func(n twophase.Notice) { s.sent = append(s.sent, n) }
-	e.Apply = func(writes []byte) { s.apply(u, writes) }
+	e.Apply = func(writes []byte, second int64) { s.apply(u, writes, second) }
 	if s.t.trail != nil {
 		e.Released = func(id twophase.ID, client [32]byte, o twophase.Outcome) {
 			s.t.trail.Add(trail.Event{Kind: trail.Decision, Client: client, Keyspace: u.name, Op: id.Hash[:], Number: uint64(o)})
@@ -80,13 +80,13 @@ func (s *commits) existing(keyspace []byte) *twophase.Ledger {
 }
 
 // apply commits a part. Neither the quota nor the client's present rights can stop it [I20].
-func (s *commits) apply(u *usage, writes []byte) {
+func (s *commits) apply(u *usage, writes []byte, second int64) {
 	if u.deleting {
 		return // see twophase.Ledger.Void
 	}
 	call := s.c.orderedCall(s.t, &message.Request{Keyspace: u.name})
 	call.Op = writes
-	s.c.x.mending.keyspace(s.t, u.name).commitPart(s.machine, s.t.metered(u.name), call)
+	s.c.x.mending.keyspace(s.t, u.name).commitPart(s.machine, s.t.metered(u.name), call, second)
 	if !u.ledger.applied {
 		u.ledger.applied, s.t.alsoChanged = true, append(s.t.alsoChanged, u.name)
 	}
@@ -144,7 +144,7 @@ func (s *commits) witness(author auth.PublicKey, raw []byte) []byte {
 		return nil
 	}
 	list := op.(*control.Notify).List
-	if !s.t.has(protocol.FairLocks) && slices.ContainsFunc(list, func(n twophase.Notice) bool { return n.Kind != n.Kind.Plain() }) {
+	if slices.ContainsFunc(list, s.needsUpgrade) {
 		return nil // the release of that version cannot decode it
 	}
 	var fences []twophase.Notice
@@ -157,6 +157,13 @@ func (s *commits) witness(author auth.PublicKey, raw []byte) []byte {
 	}
 	s.witnessFences(fences, seat)
 	return nil
+}
+
+// needsUpgrade reports whether a notice belongs to a later protocol version than the group's.
+func (s *commits) needsUpgrade(n twophase.Notice) bool {
+	laterKind := n.Kind != n.Kind.Plain() && !s.t.has(protocol.FairLocks)
+	laterField := n.Second != 0 && !s.t.has(protocol.KeyspaceTimes)
+	return laterKind || laterField
 }
 
 // endSlot follows the slot's requests. It delivers the notices between the group's own keyspaces,

@@ -12,7 +12,8 @@ func (c *controlled) ledgerEnv(t *tracked, keyspace []byte) twophase.Env {
 	time := c.x.state.Time
 	return twophase.Env{Rows: t.scope(keyspace, partSessions), Keyspace: string(keyspace), Time: c.state.CallTime(keyspace, time), Present: time,
 		Fair: t.has(protocol.FairLocks), LightReads: t.has(protocol.LightReads), Bounded: t.has(protocol.ChargedWork), Distant: t.has(protocol.DistantGroups),
-		Targeted: t.has(protocol.TargetedPenalties), Claims: t.has(protocol.ExclusiveTurns), Weighs: t.has(protocol.ShardLimits)}
+		Targeted: t.has(protocol.TargetedPenalties), Claims: t.has(protocol.ExclusiveTurns), Weighs: t.has(protocol.ShardLimits),
+		Dated: t.has(protocol.KeyspaceTimes)}
 }
 
 // Ledger returns the executed ledger of a keyspace, which must only be read. It is nil unless the

@@ -71,10 +71,10 @@ func requireLost(t *testing.T, m *Mending, want ...string) {
 
 type idle struct{}
 
-func (idle) Execute(machine.Rows, machine.Call) []byte { return nil }
-func (idle) CommitPart(machine.Rows, machine.Call)     {}
-func (idle) LeavesOutcome([]byte) bool                 { return false }
-func (idle) PartLinks(_, _ []byte) int                 { return 0 }
+func (idle) Execute(machine.Rows, machine.Call) []byte    { return nil }
+func (idle) CommitPart(machine.Rows, machine.Call, int64) {}
+func (idle) LeavesOutcome([]byte) bool                    { return false }
+func (idle) PartLinks(_, _ []byte) int                    { return 0 }
 
 func TestMendingHooksCostARunningGroupNothing(t *testing.T) {
 	x := newSolo(t, idle{})
@@ -84,7 +84,7 @@ func TestMendingHooksCostARunningGroupNothing(t *testing.T) {
 		k := x.mending.keyspace(slot, q.Keyspace)
 		x.mending.admitted(slot, k, q, &session{})
 		k.execute(idle{}, rows, machine.Call{})
-		k.commitPart(idle{}, rows, machine.Call{})
+		k.commitPart(idle{}, rows, machine.Call{}, 0)
 		x.mending.holdsSplit(nil)
 		x.mending.review(slot, nil)
 	})

@@ -123,17 +123,17 @@ func (m *Mending) isPart(keyspace, op []byte) bool {
 }
 
 // commitPart is twophase.Machine.CommitPart in a keyspace that may be damaged. k may be nil.
-func (k *mendedKeyspace) commitPart(m twophase.Machine, rows *scoped, call machine.Call) {
+func (k *mendedKeyspace) commitPart(m twophase.Machine, rows *scoped, call machine.Call, second int64) {
 	if k == nil {
-		m.CommitPart(rows, call)
+		m.CommitPart(rows, call, second)
 	} else if k.machine != nil {
-		k.repeatCommit(m, rows, call)
+		k.repeatCommit(m, rows, call, second)
 	}
 }
 
-func (k *mendedKeyspace) repeatCommit(m twophase.Machine, rows *scoped, call machine.Call) {
+func (k *mendedKeyspace) repeatCommit(m twophase.Machine, rows *scoped, call machine.Call, second int64) {
 	k.machine.Repeat(rows, call, func() []byte {
-		m.CommitPart(rows, call)
+		m.CommitPart(rows, call, second)
 		return nil
 	})
 }

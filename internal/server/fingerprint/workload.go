@@ -55,5 +55,7 @@ func writerWorkload() [][]byte {
 		kv.DeleteRange{Interval: kv.Key(key), Expired: true}.Encode(),
 		kv.Versions{Key: key}.Encode(),
 		kv.Changes{From: kv.Position{Revision: 200}, To: 202, Writers: true}.Encode(),
+		kv.GetHistory{At: 2, Final: true}.Encode(),
+		kv.Range{Interval: kv.Key(key), Revision: 200, Before: 1 << 40}.Encode(),
 	}
 }

@@ -57,8 +57,9 @@ type incoming struct {
 // evidence is what senders have said on one link.
 type evidence struct {
 	words     []word // the last of each sender
-	confirmed bool   // f+1 of one group agree on kind
+	confirmed bool   // f+1 of one group agree on kind and second
 	kind      twophase.Kind
+	second    int64
 	queued    bool // it is in stating.ready or stating.deferred
 }
 
@@ -66,6 +67,7 @@ type word struct {
 	sender auth.PublicKey
 	group  uint64
 	kind   twophase.Kind
+	second int64
 }
 
 // hear notes what a member of a group says. Only its present members count.
@@ -76,12 +78,12 @@ func (e *evidence) hear(w word, g *directory.Group) {
 	e.words = append(e.words, w)
 	equal := 0
 	for _, other := range e.words {
-		if other.group == w.group && other.kind == w.kind {
+		if other.group == w.group && other.kind == w.kind && other.second == w.second {
 			equal++
 		}
 	}
 	if equal >= g.Seats.Size().Weak() {
-		e.confirmed, e.kind = true, w.kind
+		e.confirmed, e.kind, e.second = true, w.kind, w.second
 	}
 }
 
@@ -182,7 +184,7 @@ func (ex *noticeExchange) onNotices(from auth.PublicKey, m *control.Notices) {
 			in.young[notice.Link] = e
 		}
 		if e != nil {
-			e.hear(word{from, g.ID, notice.Kind}, g)
+			e.hear(word{from, g.ID, notice.Kind, notice.Second}, g)
 			ex.review(notice.Link, ex.clock.now)
 		}
 	}

@@ -15,9 +15,21 @@ func TestOneMemberDoesNotConfirmANotice(t *testing.T) {
 	g := runningRig(t, 0).dir.Group(1)
 	var e evidence
 	for i, member := range []int{4, 4, 5} {
-		e.hear(word{keyOf(member), g.ID, twophase.Finished}, g)
+		e.hear(word{keyOf(member), g.ID, twophase.Finished, 0}, g)
 		if e.confirmed != (i == 2) {
 			t.Fatalf("after statement %d, by node %d, confirmed is %t", i+1, member, e.confirmed)
+		}
+	}
+}
+
+// [I23]
+func TestOneMemberDoesNotDateANotice(t *testing.T) {
+	g := runningRig(t, 0).dir.Group(1)
+	var e evidence
+	for i, second := range []int64{7, 9, 7} {
+		e.hear(word{keyOf(4 + i), g.ID, twophase.VoteThen, second}, g)
+		if e.confirmed != (i == 2) || e.confirmed && e.second != 7 {
+			t.Fatalf("after statement %d, confirmed is %t, with second %d", i+1, e.confirmed, e.second)
 		}
 	}
 }

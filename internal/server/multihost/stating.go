@@ -179,6 +179,9 @@ func (ex *noticeExchange) addNotice(op *control.Notify, link twophase.Link, l *t
 	}
 	notice, standing := twophase.Notice{Link: link, Kind: e.kind}, twophase.Useless
 	if l != nil {
+		if l.Dated { // otherwise the group would refuse the statement, and has no use for the time
+			notice.Second = e.second
+		}
 		standing = l.Standing(notice, ex.seat())
 	}
 	e.queued = false

@@ -15,7 +15,7 @@ const (
 // Standing judges a notice for one member. It writes nothing.
 func (l *Ledger) Standing(n Notice, member Seat) Standing {
 	if r := l.record(n.ID); r != nil {
-		if peer, wanted := r.wants(n); wanted && !r.witnesses(peer, n.Kind, member).Has(member.Index) {
+		if peer, wanted := r.wants(n); wanted && !r.witnesses(peer, n, member).Has(member.Index) {
 			return Wanted
 		}
 	} else if l.Fences(n) {
@@ -40,7 +40,7 @@ func (l *Ledger) Answer(n Notice) (answer Notice, ok bool) {
 		answer.Kind = Stalled
 		ok = l.Fair && n.Kind.ToCoordinator() && (r.urged != 0 || l.Time > n.Deadline) && !slices.Contains(r.awaited(), n.From)
 	case r != nil:
-		answer.Kind = r.says()
+		answer = r.notice(answer.Link)
 		ok = r.stage == voting && n.Kind.Plain() == Ask || r.stage == announcing && n.Kind.ToCoordinator()
 	case n.Kind.ToCoordinator():
 		answer.Kind, ok = l.outcome(n.ID).decision(), l.over(n.ID)
@@ -66,7 +66,7 @@ func (l *Ledger) Pending(yield func(Pending) bool) {
 		r := l.decodeRecord(idOf(key), value)
 		p := Pending{Since: r.since, Urged: r.urged, Locked: r.stage != announcing}
 		for _, peer := range r.awaited() {
-			p.Notices = append(p.Notices, Notice{Link{r.id, l.Keyspace, peer}, r.says()})
+			p.Notices = append(p.Notices, r.notice(Link{r.id, l.Keyspace, peer}))
 		}
 		return yield(p)
 	})

@@ -11,10 +11,11 @@ func (l *Ledger) Witness(n Notice, by Seat) {
 	if !wanted {
 		return
 	}
-	seats := r.witnesses(peer, n.Kind, by)
+	seats := r.witnesses(peer, n, by)
 	if seats.Add(by.Index); seats.Len() >= by.Size.Weak() {
-		l.deliver(r, peer, n.Kind)
+		l.deliver(r, peer, n)
 	} else {
+		r.dropOtherSeconds(peer, n, by)
 		l.write(r)
 	}
 }
@@ -32,22 +33,26 @@ func (l *Ledger) Deliver(n Notice) bool {
 	}
 	peer, wanted := r.wants(n)
 	if wanted {
-		l.deliver(r, peer, n.Kind)
+		l.deliver(r, peer, n)
 	}
 	return wanted
 }
 
-func (l *Ledger) deliver(r *record, peer int, kind Kind) {
-	switch {
+func (l *Ledger) deliver(r *record, peer int, n Notice) {
+	switch kind := n.Kind; {
 	case kind == Stalled:
 		l.excuse(r)
 	case r.stage == voting:
+		r.second = n.Second
 		l.resolve(r, kind.outcome())
 	case r.stage == announcing:
 		l.finish(r, peer)
 	case kind.Plain() == Finished: // it has missed the deadline, or was fenced
 		l.abort(r)
 	default:
+		if !r.heard.has(peer) {
+			r.second = laterSecond(r.second, n.Second)
+		}
 		l.count(r, peer, kind.Plain() == VoteThen)
 		if kind.Urgent() {
 			l.urge(r)
@@ -71,7 +76,7 @@ func (l *Ledger) commit(r *record) {
 	l.release(r, committed(r.holds))
 	r.stage, r.since, r.heard = announcing, l.Present, peerSet{}
 	l.Counts.Commits++
-	l.tell(r.id, r.peers, r.says())
+	l.announce(r, r.peers)
 }
 
 // abort decides at the coordinator.
@@ -108,8 +113,9 @@ func (l *Ledger) release(r *record, o Outcome) {
 	if o == CommittedThen {
 		writes = p.Then
 	}
-	if o != Aborted && len(writes) > 0 && p.generation == l.generation {
-		l.Clients.Bill(p.client, l.Clients.Measure(func() { l.Apply(writes) })-len(writes)) // its request has paid for those bytes
+	affectsKeyspace := len(writes) > 0 || r.second > l.Time/1000 // a part that has only read still raises its time
+	if o != Aborted && affectsKeyspace && p.generation == l.generation {
+		l.Clients.Bill(p.client, l.Clients.Measure(func() { l.Apply(writes, r.second) })-len(writes)) // its request has paid for those bytes
 	}
 	if l.Released != nil {
 		l.Released(r.id, p.client, o)

@@ -14,6 +14,7 @@
 //	I20  All participants apply the same branch once, or none applies any.
 //	I21  Transactions, snapshots and ordinary operations are strictly serializable.
 //	I22  While its groups have quorums, every lock ends soon after its deadline, or after Patience if somebody waits.
+//	I23  All parts of a transaction date their writes with one second.
 //
 // Sources: docs/internals/protocol/transactions.md, whose rules have the names of the methods here.
 package twophase

@@ -13,11 +13,11 @@ func (l *Ledger) Fences(n Notice) bool {
 func (l *Ledger) fence(n Notice) {
 	l.storeFence(n.ID, nil)
 	if n.Kind == Fence {
-		l.Send(Notice{n.Reverse(), Fenced})
+		l.Send(Notice{Link: n.Reverse(), Kind: Fenced})
 		return
 	}
 	l.Counts.Aborts++
-	l.Send(Notice{n.Reverse(), Abort})
+	l.Send(Notice{Link: n.Reverse(), Kind: Abort})
 }
 
 // storeFence bars an ID until its deadline does. canceller is the client key that is charged, or nil.

@@ -50,7 +50,8 @@ const (
 // Machine is a machine whose keyspaces take part in transactions.
 type Machine interface {
 	// CommitPart applies call.Op, which is Part.Then, Part.Else or what Ledger.Postpone got. It must not fail.
-	CommitPart(rows machine.Rows, call machine.Call)
+	// second is the decision's, or 0 if that is undated. call.Op is empty if only the keyspace's time must rise.
+	CommitPart(rows machine.Rows, call machine.Call, second int64)
 	// LeavesOutcome reports whether an operation may call Ledger.Prepare or Ledger.Cancel.
 	LeavesOutcome(op []byte) bool
 	// PartLinks returns Manifest.Links if an operation may call Ledger.Prepare, and otherwise 0.
@@ -89,12 +90,13 @@ type Env struct {
 	Targeted   bool // the group has protocol.TargetedPenalties
 	Claims     bool // the group has protocol.ExclusiveTurns
 	Weighs     bool // the group has protocol.ShardLimits
+	Dated      bool // the group has protocol.KeyspaceTimes
 
 	// Only a ledger that is changed needs these.
 	Counts  *Counts
-	Clients Clients             // may be nil
-	Send    func(Notice)        // gets each notice as it becomes true
-	Apply   func(writes []byte) // calls Machine.CommitPart
+	Clients Clients                           // may be nil
+	Send    func(Notice)                      // gets each notice as it becomes true
+	Apply   func(writes []byte, second int64) // calls Machine.CommitPart
 
 	Released func(id ID, client [32]byte, o Outcome) // told how each prepared part ends; may be nil
 }

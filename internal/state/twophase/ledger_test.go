@@ -24,12 +24,17 @@ type keyspace struct {
 	t       *testing.T
 	sent    []Notice
 	applied []string
+	seconds []int64 // of applied
+}
+
+func (k *keyspace) apply(writes []byte, second int64) {
+	k.applied, k.seconds = append(k.applied, string(writes)), append(k.seconds, second)
 }
 
 func newKeyspace(t *testing.T, name string) *keyspace {
 	k := &keyspace{t: t}
 	k.Ledger = Open(Env{Rows: storage.NewMemRows(), Keyspace: name, Time: start, Present: start, Counts: &Counts{}, Clients: &clients{k: k}, LightReads: true,
-		Send: func(n Notice) { k.sent = append(k.sent, n) }, Apply: func(writes []byte) { k.applied = append(k.applied, string(writes)) }})
+		Send: func(n Notice) { k.sent = append(k.sent, n) }, Apply: k.apply})
 	return k
 }
 
@@ -61,12 +66,12 @@ func (k *keyspace) prepare(want Refusal, m *Manifest, holds bool, keys ...Key) {
 }
 
 func notice(m *Manifest, from, to string, kind Kind) Notice {
-	return Notice{Link{m.ID(), from, to}, kind}
+	return Notice{Link: Link{m.ID(), from, to}, Kind: kind}
 }
 
 func (k *keyspace) requireAnswer(n Notice, want Kind, wantOK bool) {
 	k.t.Helper()
-	if answer, ok := k.Answer(n); ok != wantOK || ok && answer != (Notice{n.Reverse(), want}) {
+	if answer, ok := k.Answer(n); ok != wantOK || ok && answer != (Notice{Link: n.Reverse(), Kind: want}) {
 		k.t.Fatalf("at %d, kind %d is answered with %d, %t; want %d, %t", k.Time-start, n.Kind, answer.Kind, ok, want, wantOK)
 	}
 }

@@ -60,6 +60,8 @@ func (l Link) Reverse() Link { return Link{l.ID, l.To, l.From} }
 type Notice struct {
 	Link
 	Kind Kind
+	// Second is the time of a vote or of a decision to commit, since 1970. It is 0 for other kinds, and if that is undated.
+	Second int64
 }
 
 // Code implements codec.Value.
@@ -68,7 +70,26 @@ func (n *Notice) Code(c *codec.Coder) {
 	codec.Hash(&n.Hash, c)
 	codeKeyspace(&n.From, c)
 	codeKeyspace(&n.To, c)
-	codec.Enum(c, &n.Kind, kinds)
+	codeKind(c, &n.Kind, &n.Second)
+}
+
+// datedKinds is added to the code of a kind that a second follows. No release before protocol 9 decodes that.
+const datedKinds = 64
+
+func codeKind(c *codec.Coder, kind *Kind, second *int64) {
+	code := *kind
+	if *second != 0 {
+		code += datedKinds
+	}
+	codec.Enum(c, &code, datedKinds+kinds)
+	if c.Reading() {
+		*kind = code % datedKinds
+		c.Require(*kind < kinds)
+	}
+	if code >= datedKinds {
+		codec.Numbers(c, second)
+		c.Require(kind.dated() && *second > 0 && *second <= maxSecond)
+	}
 }
 
 // Outcome is how a transaction has ended.

@@ -55,7 +55,7 @@ func (l *Ledger) unpin(leases []int64, id ID) {
 		}
 		l.Rows.Delete(pinKey(lease))
 		if len(p.resume) > 0 {
-			l.Apply(p.resume)
+			l.Apply(p.resume, 0)
 		}
 	}
 }

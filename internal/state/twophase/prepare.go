@@ -60,7 +60,7 @@ func (l *Ledger) Refuses(m *Manifest, signer [32]byte, part wire.Digest, keys []
 // Prepare locks the keys of an accepted part, stores its writes and votes. The keyspace can then
 // no longer abort by itself. holds says whether the part's compares hold.
 func (l *Ledger) Prepare(m *Manifest, p Part, holds bool) {
-	r := &record{id: m.ID(), stage: voting, since: l.Present, holds: holds, peers: []string{m.Parts[0].Keyspace}}
+	r := &record{id: m.ID(), stage: voting, since: l.Present, holds: holds, second: p.Second, peers: []string{m.Parts[0].Keyspace}}
 	if r.peers[0] == l.Keyspace {
 		r.stage, r.peers = collecting, m.participants()
 	}
@@ -81,7 +81,7 @@ func (l *Ledger) Prepare(m *Manifest, p Part, holds bool) {
 	l.open++
 	l.accepted = true
 	l.write(r)
-	l.tell(r.id, r.peers, r.says())
+	l.announce(r, r.peers)
 }
 
 func (m *Manifest) participants() (names []string) {
@@ -128,6 +128,13 @@ func (l *Ledger) Cancel(m *Manifest, signer [32]byte) (o Outcome, allowed bool) 
 
 func (l *Ledger) tell(id ID, peers []string, kind Kind) {
 	for _, peer := range peers {
-		l.Send(Notice{Link{id, l.Keyspace, peer}, kind})
+		l.Send(Notice{Link: Link{id, l.Keyspace, peer}, Kind: kind})
+	}
+}
+
+// announce tells some peers what a record says.
+func (l *Ledger) announce(r *record, peers []string) {
+	for _, peer := range peers {
+		l.Send(r.notice(Link{r.id, l.Keyspace, peer}))
 	}
 }

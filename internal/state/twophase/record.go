@@ -28,8 +28,10 @@ type record struct {
 	peers []string // of the coordinator, the participants; of a participant, the coordinator
 	heard peerSet  // the peers whose notice has been applied in this stage
 
+	second int64 // of the own vote or, at the coordinator, of all votes so far; see times.go
+
 	group, epoch uint64  // in which the tallies were made
-	tallies      []tally // at most maxTallies for each peer
+	tallies      []tally // at most maxTallies for each peer and seat
 	spare        codec.Spare
 
 	waitState
@@ -51,9 +53,10 @@ type waitState struct {
 
 // tally is the members that have stated one notice.
 type tally struct {
-	peer  uint8
-	kind  Kind
-	seats quorum.Set
+	peer   uint8
+	kind   Kind
+	second int64
+	seats  quorum.Set
 }
 
 func (r *record) Code(c *codec.Coder) {
@@ -62,17 +65,20 @@ func (r *record) Code(c *codec.Coder) {
 	c.Bools(&r.holds)
 	r.codePeers(c)
 	codec.Numbers(c, &r.group, &r.epoch)
-	codec.List(c, &r.tallies, maxTallies*MaxParts, func(t *tally, c *codec.Coder) {
+	codec.List(c, &r.tallies, maxTallies*MaxParts*quorum.MaxN, func(t *tally, c *codec.Coder) {
 		codec.Enum(c, &t.peer, MaxParts-1)
-		codec.Enum(c, &t.kind, kinds)
+		codeKind(c, &t.kind, &t.second)
 		codec.Numbers(c, &t.seats)
 	})
 	r.spare.Code(c)
-	if c.Optional(r.waitState != waitState{}) {
+	if c.Optional(r.waitState != waitState{} || r.second != 0) {
 		codec.Hash(&r.client, c)
 		codec.Numbers(c, &r.owner)
 		codec.Numbers(c, &r.urged)
 		c.Bools(&r.excused, &r.overdue)
+		if c.Optional(r.second != 0) {
+			codec.Numbers(c, &r.second)
+		}
 	}
 }
 
@@ -156,6 +162,15 @@ func (r *record) says() Kind {
 	return kind
 }
 
+// notice returns what the record says on a link.
+func (r *record) notice(link Link) Notice {
+	n := Notice{Link: link, Kind: r.says()}
+	if n.Kind.dated() {
+		n.Second = r.second
+	}
+	return n
+}
+
 // Seat is a member of a group in one epoch.
 type Seat struct {
 	Group, Epoch uint64
@@ -165,15 +180,27 @@ type Seat struct {
 
 // witnesses returns the members that have stated a notice of a peer. It forgets other groups and
 // epochs, in which other members may have been the faulty ones.
-func (r *record) witnesses(peer int, kind Kind, in Seat) *quorum.Set {
+func (r *record) witnesses(peer int, n Notice, in Seat) *quorum.Set {
 	if r.group != in.Group || r.epoch != in.Epoch {
 		r.group, r.epoch, r.tallies = in.Group, in.Epoch, nil
 	}
-	at := slices.IndexFunc(r.tallies, func(t tally) bool { return int(t.peer) == peer && t.kind == kind })
+	at := slices.IndexFunc(r.tallies, func(t tally) bool { return t.isOf(peer, n.Kind) && t.second == n.Second })
 	if at < 0 {
-		at, r.tallies = len(r.tallies), append(r.tallies, tally{peer: uint8(peer), kind: kind})
+		at, r.tallies = len(r.tallies), append(r.tallies, tally{peer: uint8(peer), kind: n.Kind, second: n.Second})
 	}
 	return &r.tallies[at].seats
+}
+
+func (t *tally) isOf(peer int, kind Kind) bool { return int(t.peer) == peer && t.kind == kind }
+
+// dropOtherSeconds lets a member count for only one second of a notice. A liar could otherwise enlarge the record without end.
+func (r *record) dropOtherSeconds(peer int, n Notice, by Seat) {
+	for i := range r.tallies {
+		if t := &r.tallies[i]; t.isOf(peer, n.Kind) && t.second != n.Second {
+			t.seats.Remove(by.Index)
+		}
+	}
+	r.tallies = slices.DeleteFunc(r.tallies, func(t tally) bool { return t.seats == 0 })
 }
 
 // hear notes that a peer's notice has been applied, and reports whether it was the last.
@@ -197,6 +224,7 @@ type Part struct {
 	Then, Else []byte  // the writes of each branch, for Machine.CommitPart; empty: none
 	Leases     []int64 // of the keys, all different; the part pins them
 	Caller     Caller  // not stored with the part
+	Second     int64   // of its vote, which the record stores; 0 before protocol 9
 }
 
 // storedPart is a row of its own, so that statements do not rewrite it.

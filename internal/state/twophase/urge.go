@@ -87,7 +87,7 @@ func (l *Ledger) urge(r *record) {
 	}
 	r.urged = l.Present
 	l.write(r)
-	l.tell(r.id, r.awaited(), r.says())
+	l.announce(r, r.awaited())
 }
 
 // urges reports whether waiters end transactions. An unordered read must change nothing.

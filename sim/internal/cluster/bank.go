@@ -284,6 +284,7 @@ func (b *bank) audit() {
 	}
 	b.history.checkSerializable(keys)
 	b.history.checkScans()
+	b.auditPast()
 	b.close()
 }
 

@@ -53,6 +53,7 @@ type transaction struct {
 	id       twophase.ID
 	ticket   uint64 // see kv.Prepare
 	mustHold bool
+	time     txnTime
 
 	possible  outcomes // that agree with all of the evidence
 	evidence  []string
@@ -131,6 +132,9 @@ type commits struct {
 	answers map[answer]bool
 	doomed  *keyspace // it is about to be deleted; may be nil
 	steps   []string  // of the present slot
+
+	latestVote int64 // the latest Call.Time at which any part was prepared, in seconds
+	undated    bool  // a part was prepared before protocol 9
 }
 
 func (c *commits) narrow(tx *transaction, to outcomes, format string, args ...any) {
@@ -150,14 +154,11 @@ func (c *commits) repeat(k *keyspace, x execution) bool {
 	if c == nil {
 		return false
 	}
-	op, _ := kv.DecodeOp(x.Op) // a damaged one is left to the reference
-	if _, resumes := op.(kv.Revoke); x.commit && resumes {
-		kv.Machine{}.CommitPart(k.rows, x.Call)
-		return true
-	} else if x.commit {
-		c.apply(k, x, op.(kv.Txn))
+	if x.commit {
+		c.apply(k, x)
 		return true
 	}
+	op, _ := kv.DecodeOp(x.Op) // a damaged one is left to the reference
 	r, err := kv.DecodeResult(x.result)
 	c.w.check(err)
 	if in, ok := op.(kv.InShard); ok {
@@ -213,6 +214,8 @@ func (c *commits) prepare(k *keyspace, call machine.Call, op kv.Prepare, r kv.Re
 	w.require(!p.accepted, "I20: %s has accepted its part of %v twice", k.name, tx)
 	w.require(call.Time <= tx.id.Deadline, "I20: %s has accepted its part of %v after the deadline", k.name, tx)
 	p.accepted, p.locked, p.reads = true, true, pairsOf(reply.Else)
+	tx.time.vote(call)
+	c.latestVote, c.undated = max(c.latestVote, tx.time.earliest), c.undated || tx.time.undated
 	p.holds, c.parts = p.comparesHold(), append(c.parts, p)
 	w.require(reply.Holds == p.holds, "I20: %s has given %v a false vote", k.name, tx)
 	w.require(p.holds || !op.MustHold, "I22: %s has locked keys for %v, which cannot succeed", k.name, tx)
@@ -249,8 +252,15 @@ func pairsOf(replies []kv.Reply) (pairs []kv.KV) {
 	return pairs
 }
 
-// apply runs the branch that the client has signed on the reference, as an ordinary transaction.
-func (c *commits) apply(k *keyspace, x execution, writes kv.Txn) {
+// apply runs the branch that the client has signed on the reference.
+func (c *commits) apply(k *keyspace, x execution) {
+	writer, raw := splitWriter(x.Op)
+	op, _ := kv.DecodeOp(raw)
+	writes, ok := op.(kv.Txn)
+	if !ok { // it resumes an expiry, or only raises the keyspace's time
+		kv.Machine{}.CommitPart(k.rows, x.Call, x.second)
+		return
+	}
 	w, first := c.w, c.history.decode(writes.Then[0].(kv.Put).Value)
 	tx := c.all[slices.IndexFunc(c.all, func(tx *transaction) bool { return tx.number == first.writer })]
 	p := tx.in(k)
@@ -261,8 +271,10 @@ func (c *commits) apply(k *keyspace, x execution, writes kv.Txn) {
 	w.require(!h.IsPointer(), "I20: %v is lost, because %s has split before applying it", tx, k.name)
 	w.require(!p.voided, "I20: %s has applied %v after its deletion", k.name, tx)
 	c.narrow(tx, outcome, "%s has applied %s", k.name, name)
-	p.applied, x.Op = true, kv.Txn{Then: p.ops(first.then)}.Encode()
-	kv.Machine{}.Execute(k.rows, x.Call)
+	w.require(writer == nil || bytes.Contains(writer, tx.client[:16]), "%s has recorded another writer for %v", k.name, tx)
+	c.checkDecision(tx, k, x.second)
+	p.applied, x.Op = true, append(writer, kv.Txn{Then: p.ops(first.then)}.Encode()...)
+	kv.Machine{}.CommitPart(k.rows, x.Call, x.second)
 }
 
 // noteVersions follows each call on a reference. c may be nil.

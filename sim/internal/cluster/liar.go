@@ -170,6 +170,9 @@ func falseKind(l twophase.Link, toCoordinator bool) twophase.Kind {
 
 // forge sends a notice as a member of its sender's group, and states it as one of its recipient's.
 func (a *liar) forge(notice twophase.Notice) {
+	if hasTime := notice.Kind == twophase.VoteThen || notice.Kind == twophase.CommitThen; hasTime && notice.Hash[1]%2 == 0 {
+		notice.Second = notice.Deadline/second + 60
+	}
 	n, w, list := a.n, a.n.w, []twophase.Notice{notice}
 	from, to := w.truth.dir.Owner([]byte(notice.From)), w.truth.dir.Owner([]byte(notice.To))
 	if r := n.replica(to.ID); r != nil && r.cfg != nil {

@@ -50,7 +50,8 @@ type execution struct {
 	result  []byte
 	history int64 // see machine.HistoryOf
 	clocks  clocks
-	commit  bool // it is CommitPart
+	commit  bool  // it is CommitPart
+	second  int64 // of the decision that CommitPart applies
 
 	restored bool // it is FinishRestore of a custom machine
 }
@@ -233,14 +234,15 @@ func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
 }
 
 // CommitPart implements twophase.Machine.
-func (m recorder) CommitPart(rows machine.Rows, call machine.Call) {
-	m.Machine.CommitPart(rows, call)
+func (m recorder) CommitPart(rows machine.Rows, call machine.Call, second int64) {
+	m.Machine.CommitPart(rows, call, second)
 	m.by.rehearsal.called(execution{Call: call}, isScratch(rows))
 	if isScratch(rows) {
 		return
 	}
-	call.Op = slices.Clone(call.Op)
-	m.by.slot.calls = append(m.by.slot.calls, execution{Call: call, space: sha256.Sum256(call.Keyspace), history: machine.HistoryOf(rows), clocks: clocksOf(rows), commit: true})
+	call.Op = append([]byte{}, call.Op...) // nil would mean Expire
+	m.by.slot.calls = append(m.by.slot.calls, execution{Call: call, space: sha256.Sum256(call.Keyspace), history: machine.HistoryOf(rows), clocks: clocksOf(rows),
+		commit: true, second: second})
 }
 
 // Expire implements machine.Timed.

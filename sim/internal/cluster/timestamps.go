@@ -27,7 +27,8 @@ func (r referenceRows) Clocks() (call, present, since int64) {
 	return r.clocks.call, r.clocks.present, r.clocks.since
 }
 
-// checkTimestamp follows an execution. It requires that a change is dated by the Call.Time that the ledger has derived.
+// checkTimestamp follows an execution. It requires that a change is dated by the Call.Time that the ledger has derived,
+// or by a later decision.
 func (k *keyspace) checkTimestamp(before uint64, callTime int64, x execution) {
 	revision := int64(k.revision())
 	if k.w.custom != nil || revision == int64(before) {
@@ -40,7 +41,8 @@ func (k *keyspace) checkTimestamp(before uint64, callTime int64, x execution) {
 	root := chronicle{k: k, guarded: true}
 	changes, _ := root.try(kv.Changes{From: kv.Position{Revision: revision}, To: revision}).Reply.(kv.ChangesReply)
 	if history, ok := root.try(kv.GetHistory{Revisions: []int64{revision}}).Reply.(kv.HistoryReply); ok && len(changes.Events) > 0 {
-		k.w.require(history.Seconds[0] == callTime/second, "timestamps: revision %d of %s is dated %d, but ran at %d ms", revision, k.name, history.Seconds[0], callTime)
+		dated, latest := history.Seconds[0], max(callTime/second, k.w.truth.commits.latestDecision())
+		k.w.require(callTime/second <= dated && dated <= latest, "timestamps: revision %d of %s is dated %d, but ran at %d ms", revision, k.name, dated, callTime)
 	}
 }
 
