@@ -1,8 +1,21 @@
 package client
 
 import (
+	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/client/internal/conn"
 )
+
+// StandIn returns a client whose operations a function answers, one at a time. Its watches wait for ever.
+func StandIn(t *testing.T, answer func(keyspace string, op []byte, read bool) (result []byte, version uint64, unordered bool)) *Client {
+	return standIn(t, clientKey, func(keyspace []byte, k *conn.Call) (out conn.Outcome) {
+		if k.Op != nil {
+			out.Result, out.Version, out.Read = answer(string(keyspace), k.Op, k.Read)
+		}
+		return out
+	})
+}
 
 // SkewClock makes the transactions of a connection behave as if this computer's clock were ahead by d.
 func SkewClock(c *Client, d time.Duration) { c.txns.skewMillis.Store(d.Milliseconds()) }

@@ -86,6 +86,9 @@ func (f *follower) run(ctx context.Context) error {
 		f.selection.Progress = new(Progress)
 		go f.selection.Progress.requestOnRise(requesting, f.c.conn)
 	}
+	if err := f.skipEarlier(ctx); err != nil {
+		return err
+	}
 	if err := f.resume(ctx); err != nil {
 		return err
 	}
@@ -103,6 +106,23 @@ func (f *follower) run(ctx context.Context) error {
 		}
 		f.pause = flow.Backoff(f.pause, leastPolling, mostPolling)
 	}
+}
+
+// skipEarlier begins a watch with WatchOptions.Since. Pushed events have no time, so it reads
+// the history up to the present revision, after which no change can be dated that early.
+func (f *follower) skipEarlier(ctx context.Context) (err error) {
+	if f.selection.since == 0 {
+		return nil
+	}
+	f.rollbacks = f.c.conn.Rollbacks()
+	for f.reached, err = f.c.currentRevision(ctx); unanswered(err) && f.c.conn.Router.Rest(ctx); {
+		f.reached, err = f.c.currentRevision(ctx)
+	}
+	if err == nil {
+		err = f.catchUp(ctx)
+	}
+	f.selection.since = 0
+	return err
 }
 
 // resume reads a long past. For a subscription, every replica would scan it within its consensus loop, and again

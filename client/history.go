@@ -36,6 +36,7 @@ type Selection struct {
 	Confirm func(context.Context) error
 
 	merged []changes.Span // caches spans
+	since  int64          // unless 0, RevisionsOf leaves out the changes that are dated before this second
 }
 
 func (s *Selection) opened() {
@@ -95,8 +96,11 @@ type revisionList struct {
 }
 
 func (l *revisionList) add(s *Selection, e kv.Event) {
-	if !changes.Contain(s.spans(), e.KV.Key) {
+	if !changes.Contain(s.spans(), e.KV.Key) || (Moment{Before: s.since}).Has(&e) {
 		return
+	}
+	if s.since != 0 { // only that has asked for it
+		e.Writer = nil
 	}
 	if n := len(l.list); n == 0 || l.list[n-1].Number != e.KV.Mod {
 		l.list = append(l.list, Revision{Number: e.KV.Mod})
@@ -190,7 +194,7 @@ func mergeRevisions(all []Revision, next int64) (list []Revision) {
 // revisionsOf reads the changes of an interval, and returns those that are selected.
 func (c *Client) revisionsOf(ctx context.Context, from, to int64, keys kv.Interval, s *Selection) (_ []Revision, next int64, _ error) {
 	var found revisionList
-	op := kv.Changes{From: kv.Position{Revision: from}, To: to, PrevKV: s.PrevKV}
+	op := kv.Changes{From: kv.Position{Revision: from}, To: to, PrevKV: s.PrevKV, Writers: s.since != 0}
 	next, err := c.changesOfSome(ctx, op, keys, func(events []kv.Event) error {
 		for _, e := range events {
 			found.add(s, e)

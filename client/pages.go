@@ -169,7 +169,7 @@ func (read pageReader) lastOrSorted(ctx context.Context, op kv.Range, revision i
 	}
 	last := op
 	last.NoCount, last.Limit = true, op.Limit+1
-	count := kv.Range{Interval: op.Interval, Revision: op.Revision, CountOnly: true}
+	count := kv.Range{Interval: op.Interval, Revision: op.Revision, Before: op.Before, CountOnly: true}
 	whole, err := read.arranged(ctx, op, revision, last, count)
 	if err != nil {
 		return err

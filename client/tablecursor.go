@@ -79,6 +79,31 @@ func (c tableCursor) encode(id string) string {
 	return string(text)
 }
 
+// timeMark precedes the second with which a cursor may end, as in "ID.5.-7.9.t1772373900". Such a cursor is also
+// past the changes that are dated before that second, but follow its revisions; see kv.Range.Before.
+const timeMark = ".t"
+
+// timeSuffix is empty for the second 0.
+func timeSuffix(second int64) string {
+	if second == 0 {
+		return ""
+	}
+	return timeMark + strconv.FormatInt(second, 10)
+}
+
+// cutTime returns a cursor's text without its second, which is 0 if there is no valid one.
+func cutTime(text string) (rest string, second int64) {
+	at := strings.LastIndex(text, timeMark)
+	if at <= 0 {
+		return text, 0
+	}
+	number, err := strconv.ParseUint(text[at+len(timeMark):], 10, 62)
+	if err != nil || number == 0 {
+		return text, 0
+	}
+	return text[:at], int64(number)
+}
+
 // decodeCursor returns nil unless the text is a cursor of this table.
 func (d *descriptor) decodeCursor(text string) (c tableCursor) {
 	entries, ok := strings.CutPrefix(text, d.ID+".")

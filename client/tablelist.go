@@ -32,7 +32,7 @@ func (t *Table) List(ctx context.Context, op kv.Range, cursor string, yield func
 			return yield(page, at)
 		})
 		return revision, err
-	}, func(given tableCursor) (shardRevisions, error) {
+	}, func(op kv.Range, given tableCursor) (shardRevisions, error) {
 		at, err := t.scanRevisions(ctx, op, given)
 		if err != nil {
 			return nil, err
@@ -51,7 +51,7 @@ func (t *Table) Page(ctx context.Context, op kv.Range, cursor string) (page Tabl
 	page.Cursor, err = t.readAt(ctx, op, cursor, func(route *Client, op kv.Range) (_ int64, err error) {
 		page.RangeReply, page.Revision, err = route.Range(ctx, op)
 		return page.Revision, err
-	}, func(given tableCursor) (at shardRevisions, err error) {
+	}, func(op kv.Range, given tableCursor) (at shardRevisions, err error) {
 		page.RangeReply, at, err = t.mergedPage(ctx, op, given, 0)
 		return at, err
 	})
@@ -64,8 +64,12 @@ func (s *Snapshot) Cursor() string { return s.table.cursorAt(s.revisions) }
 
 // readAt reads within a route or across routes, at a cursor or else at the present, and returns the read's cursor.
 func (t *Table) readAt(ctx context.Context, op kv.Range, cursor string,
-	within func(*Client, kv.Range) (int64, error), across func(tableCursor) (shardRevisions, error)) (_ string, err error) {
-	given := t.layout.decodeCursor(cursor)
+	within func(*Client, kv.Range) (int64, error), across func(kv.Range, tableCursor) (shardRevisions, error)) (_ string, err error) {
+	entries, before := cutTime(cursor)
+	given := t.layout.decodeCursor(entries)
+	if given != nil {
+		op.Before = before
+	}
 	var at shardRevisions
 	switch {
 	case cursor != "" && op.Revision > 0:
@@ -75,7 +79,7 @@ func (t *Table) readAt(ctx context.Context, op kv.Range, cursor string,
 	case t.layout.inOneRoute(op.Interval):
 		at, err = t.readRouteAt(ctx, op, given, within)
 	default:
-		at, err = across(given)
+		at, err = across(op, given)
 	}
 	switch {
 	case err != nil && op.Revision > 0:
@@ -115,12 +119,14 @@ func (c tableCursor) revisionOf(ctx context.Context, holder *Client) (int64, err
 }
 
 // cursorAt returns the cursor that follows some shards' revisions.
-func (t *Table) cursorAt(at shardRevisions) string {
+func (t *Table) cursorAt(at shardRevisions) string { return t.entriesAt(at).encode(t.layout.ID) }
+
+func (t *Table) entriesAt(at shardRevisions) tableCursor {
 	c := newCursor(t.layout.Shards, 0)
 	for n, revision := range at {
 		c = c.with(n.Place, revision+1)
 	}
-	return c.encode(t.layout.ID)
+	return c
 }
 
 func (t *Table) foreignCursor() error {

@@ -261,7 +261,7 @@ func (m *tableMerge) request(ctx context.Context, s *shardScan) {
 	if s.rest == nil || s.next != nil {
 		return
 	}
-	op := kv.Range{Interval: *s.rest, Revision: s.revision, KeysOnly: m.op.KeysOnly, Part: !m.onePage,
+	op := kv.Range{Interval: *s.rest, Revision: s.revision, Before: m.op.Before, KeysOnly: m.op.KeysOnly, Part: !m.onePage,
 		Descending: m.op.Descending, NoCount: m.op.NoCount || m.op.Descending || m.onePage}
 	if m.op.Limit > 0 {
 		op.Limit = max(min(max(m.share(), 2*s.received), m.op.Limit-m.sent), 1)
@@ -335,7 +335,7 @@ func (m *tableMerge) countRest(ctx context.Context) (int64, error) {
 		if s.rest == nil {
 			continue
 		}
-		op := kv.Range{Interval: *s.rest, Revision: s.revision, CountOnly: true}
+		op := kv.Range{Interval: *s.rest, Revision: s.revision, Before: m.op.Before, CountOnly: true}
 		w := shardWalk{table: m.table, leaf: func(c *Client) error {
 			var keys int64 // count only if the shard does not split before the end
 			err := (&pager{c: c}).pages(ctx, op, op.Revision, func(page kv.RangeReply, _ int64) error {

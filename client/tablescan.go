@@ -53,7 +53,7 @@ func (t *Table) scan(ctx context.Context, op kv.Range, at shardRevisions, yield 
 }
 
 func (t *Table) sorted(ctx context.Context, op kv.Range, at shardRevisions) (kv.RangeReply, error) {
-	all := kv.Range{Interval: op.Interval, CountOnly: op.CountOnly, KeysOnly: op.KeysOnly && op.SortBy != kv.TargetValue}
+	all := kv.Range{Interval: op.Interval, Before: op.Before, CountOnly: op.CountOnly, KeysOnly: op.KeysOnly && op.SortBy != kv.TargetValue}
 	if wantsLastKeys(op) {
 		last := all
 		last.Descending, last.Limit = true, op.Limit+1

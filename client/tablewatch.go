@@ -40,6 +40,9 @@ type TableRevision struct {
 // route in order, however often shards split. There is no order between shards.
 // After a compaction or a restore, it may end with [ErrStaleCursor].
 func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions) iter.Seq2[TableRevision, error] {
+	if o.Cursor != "" {
+		o.Cursor, o.Since = cutTime(o.Cursor)
+	}
 	start, shards, startErr := t.watchStart(ctx, keys, o)
 	return func(yield func(TableRevision, error) bool) {
 		if startErr != nil {
@@ -47,7 +50,7 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 			return
 		}
 		following, cancel := context.WithCancelCause(ctx)
-		w := tableWatch{table: t, selection: Selection{Keys: keys, PrevKV: o.PrevKV}, progress: o.Progress, shared: o.Follower, resumes: o.From > 0 || o.Cursor != "",
+		w := tableWatch{table: t, selection: Selection{Keys: keys, PrevKV: o.PrevKV, since: o.Since}, progress: o.Progress, shared: o.Follower, resumes: o.From > 0 || o.Cursor != "",
 			changes: make(chan shardRevision), turns: make(chan struct{}, watchPages), fail: cancel}
 		defer w.followers.Wait()
 		defer cancel(nil)
@@ -56,7 +59,7 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 		}
 		for r, cursor := (TableRevision{}), newWatchCursor(t.layout.ID, start); ; {
 			if len(r.Events) > 0 || o.Progress {
-				if r.Cursor = cursor.String(); !yield(r, nil) {
+				if r.Cursor = cursor.String() + timeSuffix(o.Since); !yield(r, nil) {
 					return
 				}
 			}
@@ -128,13 +131,6 @@ func (w *tableWatch) follow(ctx context.Context, n *shardNode, from int64) {
 // followShard returns errSplit only once the shard's children are known.
 func (w *tableWatch) followShard(ctx context.Context, n *shardNode, from int64, yield func([]Revision, int64) error) error {
 	c := w.table.home.shardClient(w.table, n, withHeader)
-	if w.shared != nil {
-		err := w.shared.FollowShard(ctx, n.keyspace, c, from, yield)
-		if isSplit(err) && n.children.Load() == nil { // the client of another Table has met the split
-			_, err = c.currentRevision(ctx)
-		}
-		return cmp.Or(err, error(errShardGone))
-	}
 	held, selection := memory.NewHold(ctx), w.selection
 	defer held.Release()
 	selection.Received = held.Add
@@ -143,7 +139,17 @@ func (w *tableWatch) followShard(ctx context.Context, n *shardNode, from int64, 
 		defer held.Release()
 		return yield(list, upTo)
 	}
-	return f.run(ctx)
+	if w.shared == nil {
+		return f.run(ctx)
+	}
+	if err := f.skipEarlier(ctx); err != nil {
+		return err
+	}
+	err := w.shared.FollowShard(ctx, n.keyspace, c, f.from, yield)
+	if isSplit(err) && n.children.Load() == nil { // the client of another Table has met the split
+		_, err = c.currentRevision(ctx)
+	}
+	return cmp.Or(err, error(errShardGone))
 }
 
 // watchStart returns the shards that hold the keys, and their first revisions to report.

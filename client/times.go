@@ -3,11 +3,14 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -40,67 +43,103 @@ func (e *TimeError) Error() string {
 		"or at the last compaction, deletion or restore, or at the upgrade to protocol version 8"
 }
 
-// RevisionAt returns the revision that the keyspace had at a time. It has all writes from before
-// that second, and none from it or later, by the group's clock. Read at that revision, or watch from the next.
+// MomentAt returns the keyspace as it was at a time. That has all writes that are dated before that second, and
+// none from it or later. It waits for the transactions across keyspaces that were committing then, and for up to a
+// second until the group's clock has reached the time.
 //
 // A time that does not resolve gives a [TimeError], and so does one before the keyspace's first write or,
 // for a route, before its table's creation.
-func (c *Client) RevisionAt(ctx context.Context, at time.Time) (revision int64, err error) {
-	r := timeResolver{table: c.part.table, each: func(_ func(), do func(*Client) error) (err error) {
-		_, err = follow(c, func(c *Client) (struct{}, error) { return struct{}{}, do(c) })
-		return err
-	}}
-	revisions, err := r.resolve(ctx, at)
-	for _, only := range revisions {
-		revision = only
+func (c *Client) MomentAt(ctx context.Context, at time.Time) (m Moment, _ error) {
+	r := timeResolver{table: c.part.table, each: c.ownShard, patience: clockPatience}
+	found, err := r.resolve(ctx, at)
+	for _, only := range found.revisions {
+		m = Moment{Revision: only, Before: found.before, Whole: found.whole}
 	}
-	return revision, err
+	return m, err
 }
 
-// CursorAt is [Client.RevisionAt] for the shards that hold some keys. It returns a cursor for [Table.List],
-// [Table.Page] and [Table.Watch] of those keys. Each shard is taken by itself, so a transaction
-// across shards that was committing at that time can appear in part.
+// RevisionAt returns the Revision of [Client.MomentAt]. Read at that revision, or watch from the next.
+// It may lack a transaction across keyspaces that was committing at that time, and which other keyspaces have.
+func (c *Client) RevisionAt(ctx context.Context, at time.Time) (revision int64, err error) {
+	m, err := c.MomentAt(ctx, at)
+	return m.Revision, err
+}
+
+// CursorAt is [Client.MomentAt] for the shards that hold some keys. It returns a cursor for [Table.List],
+// [Table.Page] and [Table.Watch] of those keys. A read at it has all of each transaction or none of it,
+// unless the time is before the upgrade to protocol version 9.
 func (t *Table) CursorAt(ctx context.Context, keys kv.Interval, at time.Time) (string, error) {
-	r := timeResolver{table: t, each: func(discard func(), do func(*Client) error) (err error) {
-		if !t.layout.inOneRoute(keys) {
-			return cmp.Or(t.readShards(discard, do)...)
-		}
-		_, err = follow(t.route(keys.Key), func(c *Client) (struct{}, error) { return struct{}{}, do(c) })
-		return err
-	}}
-	revisions, err := r.resolve(ctx, at)
+	m, err := t.ControlPlane().MomentAt(ctx, keys, at)
 	if err != nil {
-		return "", t.explain(ctx, err)
+		return "", err
 	}
-	return t.cursorAt(revisions), nil
+	return m.Cursor, nil
+}
+
+// MomentAt is [Table.CursorAt] with the details.
+func (x TableControl) MomentAt(ctx context.Context, keys kv.Interval, at time.Time) (*TableMoment, error) {
+	t := x.table
+	r := timeResolver{table: t, each: t.shardsOf(keys), patience: clockPatience}
+	found, err := r.resolve(ctx, at)
+	if err != nil {
+		return nil, t.explain(ctx, err)
+	}
+	return t.newMoment(found.revisions, found.before, found.whole || len(found.revisions) == 1), nil
+}
+
+// shardReader is Table.readShards for some of the shards.
+type shardReader func(discard func(), do func(*Client) error) error
+
+// ownShard is the shardReader of a keyspace or a route.
+func (c *Client) ownShard(_ func(), do func(*Client) error) error {
+	_, err := follow(c, func(c *Client) (struct{}, error) { return struct{}{}, do(c) })
+	return err
+}
+
+func (t *Table) shardsOf(keys kv.Interval) shardReader {
+	if t.layout.inOneRoute(keys) {
+		return t.route(keys.Key).ownShard
+	}
+	return func(discard func(), do func(*Client) error) error { return cmp.Or(t.readShards(discard, do)...) }
 }
 
 // timeResolver resolves one time in one or more keyspaces.
 type timeResolver struct {
-	table   *Table                                             // nil for a keyspace
-	each    func(discard func(), do func(*Client) error) error // like Table.readShards
-	reached sync.Map                                           // the groups whose clocks have reached the time
+	table    *Table // nil for a keyspace
+	each     shardReader
+	patience time.Duration // how far a group's agreed time may be before the time, for which it then waits
+	anyAge   bool          // a time before the table's creation is not refused
+	reached  sync.Map      // the groups before protocol version 9 whose clocks have reached the time
 }
+
+const (
+	// clockPatience allows for a primary that dates its batches early by the time bound.
+	clockPatience = time.Second
+	// minClockWait is the least pause between two ordered reads of a clock.
+	minClockWait = 20 * time.Millisecond
+)
 
 // resolution is what the keyspaces say about a second. The times are the latest of theirs, and 0 if one has none.
 type resolution struct {
 	revisions    shardRevisions // a keyspace that is no shard is under nil
+	before       int64          // the second, or 0 if a group is before protocol version 9
 	oldest, next int64
 	early        bool // a group has not reached the second
+	whole        bool // see Moment.Whole
 }
 
-func (r *timeResolver) resolve(ctx context.Context, at time.Time) (shardRevisions, error) {
+func (r *timeResolver) resolve(ctx context.Context, at time.Time) (none resolution, _ error) {
 	second := max(at.Unix(), 1)
 	found, err := r.ask(ctx, second, true)
 	switch {
 	case err != nil:
-		return nil, err
+		return none, err
 	case found.next == second && !found.early:
-		return found.revisions, nil
+		return found, nil
 	}
 	e := &TimeError{Reason: TimeAmbiguous}
 	if e.Oldest, err = r.firstCommon(ctx, found.oldest); err != nil {
-		return nil, err
+		return none, err
 	}
 	switch {
 	case found.early:
@@ -109,43 +148,102 @@ func (r *timeResolver) resolve(ctx context.Context, at time.Time) (shardRevision
 		e.Reason, e.Next = TimeTooOld, e.Oldest
 	default:
 		if e.Next, err = r.firstCommon(ctx, found.next); err != nil {
-			return nil, err
+			return none, err
 		}
 	}
-	return nil, &Error{Outcome: OutcomeNotDone, Err: e, Cause: fmt.Sprintf("cannot read at %s: %v", formatTime(at), e), Next: e.advice()}
+	return none, &Error{Outcome: OutcomeNotDone, Err: e, Cause: fmt.Sprintf("cannot read at %s: %v", formatTime(at), e), Next: e.advice()}
 }
 
-// ask reads the clocks first, because the present revision is right only once the second has begun.
-func (r *timeResolver) ask(ctx context.Context, second int64, checkClocks bool) (found resolution, _ error) {
+// ask joins the answers of all keyspaces. Unless final is set, only their oldest and next times count.
+func (r *timeResolver) ask(ctx context.Context, second int64, final bool) (found resolution, _ error) {
 	var mu sync.Mutex
-	reset := func() { found = resolution{revisions: shardRevisions{}, oldest: 1, next: 1} }
+	reset := func() {
+		found = resolution{revisions: shardRevisions{}, before: second, oldest: 1, next: 1, whole: true}
+	}
 	reset()
-	err := r.each(reset, func(c *Client) (err error) {
-		reached := true
-		if checkClocks {
-			if reached, err = r.hasReached(ctx, c, second); err != nil {
-				return err
-			}
-		}
-		reply, present, err := execute[kv.HistoryReply](ctx, c, kv.GetHistory{At: second, Revisions: []int64{firstWrite}})
+	err := r.each(reset, func(c *Client) error {
+		a, err := r.askOne(ctx, c, kv.GetHistory{At: second, Revisions: []int64{firstWrite}, Final: final})
 		if err != nil {
 			return err
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		if r.table == nil { // a shard may be first written long after its table was created
-			found.beginAt(secondAfter(firstWrite, present, reply))
+			found.beginAt(secondAfter(firstWrite, a.present, a.HistoryReply))
 		}
-		found.revisions[c.part.node], found.early = cmp.Or(reply.Revision, present), found.early || !reached
-		found.oldest, found.next = laterSecond(found.oldest, reply.Oldest), laterSecond(found.next, reply.Next)
+		if a.Final == nil {
+			found.before = 0
+		}
+		found.whole = found.whole && a.Final != nil && a.Final.Whole
+		found.revisions[c.part.node], found.early = cmp.Or(a.Revision, a.present), found.early || a.early
+		found.oldest, found.next = laterSecond(found.oldest, a.Oldest), laterSecond(found.next, a.Next)
 		return nil
 	})
-	if err != nil || r.table == nil {
+	if err != nil || r.table == nil || r.anyAge {
 		return found, err
 	}
 	first, err := r.table.firstSecond(ctx)
 	found.beginAt(first)
 	return found, err
+}
+
+// timeAnswer is what one keyspace says about a second.
+type timeAnswer struct {
+	kv.HistoryReply
+	present int64 // revision
+	early   bool  // its group has not reached the second
+}
+
+func (r *timeResolver) askOne(ctx context.Context, c *Client, op kv.GetHistory) (a timeAnswer, err error) {
+	if op.Final {
+		if a, err = r.awaitFinal(ctx, c, op); !errors.Is(err, kv.CodeMalformed) {
+			return a, err
+		}
+		// The group is not upgraded. Its present revision is right only once the second has begun.
+		reached, err := r.hasReached(ctx, c, op.At)
+		if err != nil {
+			return a, err
+		}
+		a.early, op.Final = !reached, false
+	}
+	a.HistoryReply, a.present, err = execute[kv.HistoryReply](ctx, c, op)
+	return a, err
+}
+
+// awaitFinal repeats a read until the group's agreed time has reached its second. Only an ordered one advances that in an idle group.
+func (r *timeResolver) awaitFinal(ctx context.Context, c *Client, op kv.GetHistory) (a timeAnswer, _ error) {
+	raw, err := c.encode(ctx, op)
+	if err != nil {
+		return a, err
+	}
+	var giveUp time.Time
+	for call := (&conn.Call{Op: raw, Read: true, Exact: r.table == nil}); ; call = (&conn.Call{Op: raw, Transient: true}) {
+		ordered := !call.Read
+		a.HistoryReply, a.present, err = replyOf[kv.HistoryReply](c.result(c.soon(ctx), call))
+		if err != nil || a.Final == nil || a.Final.EarlyMillis == 0 {
+			return a, unfinishedRead(err, op.At)
+		}
+		if !ordered {
+			continue
+		}
+		giveUp = cmp.Or(giveUp, time.Now().Add(r.patience+clockPatience))
+		if a.Final.EarlyMillis > r.patience.Milliseconds() || time.Now().After(giveUp) {
+			a.early = true
+			return a, nil
+		}
+		if !async.Sleep(ctx, max(time.Duration(a.Final.EarlyMillis)*time.Millisecond, minClockWait)) {
+			return a, tableError(ctx.Err(), "try again", "cancelled before the cluster's clock had reached %s", formatTime(time.Unix(op.At, 0)))
+		}
+	}
+}
+
+// unfinishedRead makes the error of an ordered read definite, because that changes nothing.
+func unfinishedRead(err error, second int64) error {
+	if !Unknown(err) {
+		return err
+	}
+	cause, _ := advice.Split(err)
+	return tableError(errors.Unwrap(err), "try again, or name an earlier time; see `tagma status`", "cannot read at %s: %s", formatTime(time.Unix(second, 0)), cause)
 }
 
 // beginAt refuses the times before a second, or all times for 0.
@@ -192,6 +290,7 @@ func laterSecond(a, b int64) int64 {
 	return max(a, b)
 }
 
+// hasReached asks the clocks of the hosts, because a group before protocol version 9 does not tell its agreed time.
 func (r *timeResolver) hasReached(ctx context.Context, c *Client, second int64) (bool, error) {
 	if _, err := c.currentRevision(ctx); err != nil { // this finds the present members
 		return false, err

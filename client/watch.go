@@ -77,6 +77,8 @@ func (c *Client) followOf(ctx context.Context, wishes follower) error {
 type WatchOptions struct {
 	From   int64 // first revision to report; 0 means the first after the call of Watch
 	PrevKV bool  // include each key's previous value in its events
+	// Since, unless 0, is the Before of a [Moment], and leaves out the changes that a read at that moment has. A table's cursor overrides it.
+	Since int64
 }
 
 var errStopped = errors.New("the caller stopped the watch")
@@ -114,7 +116,7 @@ func (c *Client) watch(ctx context.Context, keys kv.Interval, o WatchOptions, pr
 			return
 		}
 		if err == nil {
-			f := follower{from: o.From, selection: Selection{Keys: keys, PrevKV: o.PrevKV}, everyRise: progress, resumes: resumes}
+			f := follower{from: o.From, selection: Selection{Keys: keys, PrevKV: o.PrevKV, since: o.Since}, everyRise: progress, resumes: resumes}
 			f.yield = func(list []Revision, upTo int64) error {
 				if progress {
 					list = withProgress(list, upTo)

@@ -12,6 +12,9 @@ campaign-fuzz: ## like fuzz, after MUTATED mutations of each target's seed corpu
 mutation-sample: ## judge SIZE generated mutants of the replicas, drawn uniformly by SEED (Linux; PACKAGES, ONLY)
 	$(GO) run -exec scripts/sandbox.sh $(MUTATE) -seed $(SEED) -size $(or $(SIZE),200) sample
 
+whole-past: ## 1,000 seeds of transfers across skewed groups, whose dumps, past reads and reverts must keep the total
+	TIER=long $(GO) test -count=1 -run '^TestPastHasWholeTransactions$$' ./client
+
 check-root: ## commands that root runs in other users' directories (needs root)
 	$(GO) test -count=1 -tags root -run '^TestRoot' ./internal/base/asowner ./node/internal/scratch ./internal/tool/health ./internal/cli
 

@@ -43,16 +43,16 @@ func (f *timeFlag) resolve(ctx context.Context, s store) (time.Time, error) {
 
 const atHelp = `--at takes a time such as 2026-03-01T14:05:00Z, or an age such as 10m, by the cluster's clock.
 The keys then have no write from after that time, and may lack those of the second before it.
-Each shard of a table is taken by itself, so a transaction across shards can appear in part.`
+They have all of each transaction or none of it.`
 
 // pastPosition is where a store stood at a moment.
 type pastPosition struct {
-	time     time.Time
-	revision int64  // of a keyspace
-	cursor   string // of a table
+	time   time.Time
+	moment client.Moment // of a keyspace
+	cursor string        // of a table
 }
 
-// positionAt turns the value of --at into a revision or a cursor for some keys.
+// positionAt turns the value of --at into a moment or a cursor for some keys.
 func (a *app) positionAt(cmd *cobra.Command, s store, keys kv.Interval, at *timeFlag) (p pastPosition, err error) {
 	ctx := cmd.Context()
 	if p.time, err = at.resolve(ctx, s); err != nil {
@@ -60,16 +60,23 @@ func (a *app) positionAt(cmd *cobra.Command, s store, keys kv.Interval, at *time
 	}
 	t, isTable := s.(*client.Table)
 	if !isTable {
-		p.revision, err = s.(*client.Client).RevisionAt(ctx, p.time)
+		p.moment, err = s.(*client.Client).MomentAt(ctx, p.time)
 		return p, err
 	}
-	if p.cursor, err = t.CursorAt(ctx, keys, p.time); err != nil {
+	m, err := t.ControlPlane().MomentAt(ctx, keys, p.time)
+	if err != nil {
 		return p, err
 	}
-	if _, across := t.Route(keys); across != nil {
-		a.warn(cmd, "each shard is taken by itself, so a transaction across shards that was committing at "+p.time.UTC().Format(time.RFC3339)+" can appear in part")
+	if !m.Whole {
+		a.warn(cmd, beforeUpgrade(p.time)+" can appear in part")
 	}
+	p.cursor = m.Cursor
 	return p, nil
+}
+
+// beforeUpgrade begins the warning for a time at which each shard dated its part of a transaction by itself.
+func beforeUpgrade(at time.Time) string {
+	return at.UTC().Format(time.RFC3339) + " is before `tagma upgrade` to this release, so a transaction across shards from the seconds around it"
 }
 
 // jsonAt tells what --at has resolved to.
@@ -83,7 +90,7 @@ func (p pastPosition) json() *jsonAt {
 	if p.time.IsZero() {
 		return nil
 	}
-	return &jsonAt{p.time.UTC().Format(time.RFC3339), p.revision}
+	return &jsonAt{p.time.UTC().Format(time.RFC3339), p.moment.Revision}
 }
 
 // compactedMeanwhile explains a read at a time that still worked when it was resolved.

@@ -130,7 +130,7 @@ func (c tableCluster) checkAtAsJSON(at string) {
 
 	a = c.runWith(longTimeout, "", "get", "a", "z", "--table", "t", "--at", at, "-w", "json")
 	c.must(json.Unmarshal([]byte(a.out), &got))
-	if !json.Valid([]byte(a.errors)) || !strings.Contains(a.errors, "transaction across shards") {
+	if a.errors != "" {
 		c.t.Errorf("a table: %+v", a)
 	}
 	c.expect("", "get a z --table t --cursor "+got.Cursor, exitDone, "a 1 b 1 c 1")

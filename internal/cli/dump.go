@@ -22,17 +22,15 @@ load. Data that is not UTF-8 is written in base64 as "key64" and "value64".
 A key that has a lease or a TTL also gets "expires", which load restores. With a
 read-only client key, that time is "unknown", and load takes such a key only if you edit it.
 All keys are read at one revision, so concurrent writes do not affect the output.
-With --table, that holds for each shard by itself, and with --consistent for the whole
-table: the output then has every transaction completely or not at all. To find such a
-moment in a busy table, dump holds off new transactions across shards until the running
-ones have ended, and then pauses all writes for up to 2 s. A read-only client key can
-do neither. Dump tries for 15 s, or for --timeout if that is longer. If --prefix
-selects keys of only one route, it pauses nothing.
+A table is read as of one moment during the dump, so the output has every transaction
+completely or not at all. That holds no writer up, and works with a read-only client key.
+Only before tagma upgrade, or while a group's clock stands still, does dump have to pause
+a busy table's writes for up to 2 s, and it fails if it cannot. --consistent=false then
+reads each shard by itself instead.
 
 The keys are first copied to a temporary file, so that a compaction cannot interrupt
-the dump. With --rev, or if TMPDIR has no space, they are streamed without one.
-A consistent dump of a table does fail if a shard is compacted before it has been
-copied, so the table's history must be longer than that takes.
+the dump. With --rev, --at or --cursor, or if TMPDIR has no space, the history must
+last until all keys are read.
 
 Of a DynamoDB table, dump writes one {"Item":...} line for each item, in no order.
 --prefix then applies to the partition key, or is an item's key as tagma get takes it.
@@ -41,7 +39,7 @@ Of a DynamoDB table, dump writes one {"Item":...} line for each item, in no orde
 
 const dumpExamples = `  tagma dump > backup.jsonl
   tagma dump --prefix users/ | wc -l
-  tagma dump --table accounts --consistent > accounts.jsonl
+  tagma dump --table accounts > accounts.jsonl
   tagma dump --table accounts --at 2026-03-01T14:05:00Z > before.jsonl
   tagma dump --keyspace dynamodb --table orders > items.jsonl
   tagma dump | tagma load - --dir ./other`
@@ -68,12 +66,14 @@ func (a *app) dumpCmd() *cobra.Command {
 			if printCursor && (a.table == "" || revision != 0) {
 				return usage("see `tagma dump --help`", "--print-cursor needs --table, and excludes --rev")
 			}
-			if cursor != "" && (a.table == "" || revision != 0 || consistent || printCursor) {
+			wantsPresent := consistent && cmd.Flags().Changed("consistent")
+			if cursor != "" && (a.table == "" || revision != 0 || wantsPresent || printCursor) {
 				return usage("see `tagma dump --help`", "--cursor needs --table, and excludes --rev, --consistent and --print-cursor")
 			}
-			if at.given() && (revision != 0 || cursor != "" || consistent || printCursor) {
+			if at.given() && (revision != 0 || cursor != "" || wantsPresent || printCursor) {
 				return usage("omit one of them", "--at excludes --rev, --cursor, --consistent and --print-cursor")
 			}
+			op := kv.Range{Revision: revision}
 			return a.withStoreOrItems(cmd.Context(), false, func(c *client.Client, s store) error {
 				d := dumper{app: a}
 				if err := d.setFormat(cmd, s, format, &i); err != nil {
@@ -84,7 +84,7 @@ func (a *app) dumpCmd() *cobra.Command {
 					if err != nil {
 						return err
 					}
-					revision, cursor = past.revision, past.cursor
+					op.Revision, op.Before, cursor = past.moment.Revision, past.moment.Before, past.cursor
 				}
 				if expiry {
 					d.expiries = expiriesOf(s)
@@ -94,7 +94,8 @@ func (a *app) dumpCmd() *cobra.Command {
 				} else if ok && revision == 0 {
 					err = d.dumpTable(cmd.Context(), c, t, i, consistent, printCursor)
 				} else {
-					err = d.dump(cmd.Context(), c, s, kv.Range{Interval: i, Revision: revision})
+					op.Interval = i
+					err = d.dump(cmd.Context(), c, s, op)
 				}
 				if err == nil && d.items != nil {
 					return d.items.LeftOut()
@@ -109,7 +110,7 @@ func (a *app) dumpCmd() *cobra.Command {
 	cmd.Flags().Int64Var(&revision, "rev", 0, "read at this `revision` (0: latest)")
 	cmd.Flags().StringVar(&cursor, "cursor", "", cursorFlagHelp)
 	cmd.Flags().Var(&at, "at", atFlagHelp)
-	cmd.Flags().BoolVar(&consistent, "consistent", false, "with --table, read all shards as of one moment")
+	cmd.Flags().BoolVar(&consistent, "consistent", true, "with --table, read all shards as of one moment, or fail")
 	cmd.Flags().BoolVar(&expiry, "expiry", true, "record when each key with a lease or a TTL expires; with --expiry=false, load makes such keys permanent")
 	cmd.Flags().BoolVar(&printCursor, "print-cursor", false, "with --table, print a cursor for tagma watch to standard error")
 	return cmd
@@ -176,11 +177,7 @@ func (a dumper) dump(ctx context.Context, c *client.Client, s store, op kv.Range
 	var err error
 	next := "dump a later revision or time, or the present keys"
 	if op.Revision == 0 {
-		if t, ok := s.(*client.Table); ok {
-			err = etcdmigrate.Scratch{}.TablePages(ctx, c, t, string(a.table), a.user, op.Interval, write)
-		} else {
-			err = etcdmigrate.Scratch{}.Pages(ctx, []*client.Client{c}, op.Interval, write)
-		}
+		err = etcdmigrate.Scratch{}.Pages(ctx, []*client.Client{c}, op.Interval, write)
 		next = "set TMPDIR to a writable directory with space for the keys, and run dump again"
 	}
 	if op.Revision > 0 || errors.Is(err, etcdmigrate.ErrScratch) { // nothing is written yet

@@ -6,43 +6,52 @@ import (
 	"context"
 	"errors"
 	"io"
-	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 )
 
-// minSnapshotTimeout allows for a table that refuses to pause for 9 s after an abandoned snapshot.
-const minSnapshotTimeout = 15 * time.Second
-
 // pagesFunc is Snapshot.Pages.
 type pagesFunc func(ctx context.Context, op kv.Range, yield func(kv.RangeReply, int64) error) error
 
-// dumpTable writes some keys of a table, as of one moment if consistent is set.
+// dumpTable writes some keys of a table as of one moment. Unless consistent is set, that may have a part of a transaction.
 func (a dumper) dumpTable(ctx context.Context, c *client.Client, t *client.Table, keys kv.Interval, consistent, printCursor bool) error {
-	var cursor string
-	pages := func(ctx context.Context, op kv.Range, yield func(kv.RangeReply, int64) error) (err error) {
-		cursor, err = t.List(ctx, op, "", yield)
-		return err
+	present := func(ctx context.Context) (*client.TableMoment, error) { return presentMoment(ctx, t, keys, consistent) }
+	source := etcdmigrate.TableSource{Client: c, Table: t, Name: string(a.table), User: a.user, Keys: keys, Present: present}
+	out := bufio.NewWriterSize(a.out, 1<<16)
+	cursor, err := etcdmigrate.Scratch{}.TablePages(ctx, source, a.pageWriter(ctx, out))
+	if errors.Is(err, etcdmigrate.ErrScratch) { // nothing is written yet
+		err = a.dumpSnapshot(ctx, func(ctx context.Context, op kv.Range, yield func(kv.RangeReply, int64) error) error {
+			m, err := present(ctx)
+			if err == nil {
+				cursor, err = t.List(ctx, op, m.Cursor, yield)
+			}
+			return err
+		}, keys)
+	} else if err != nil {
+		return cmp.Or(admin.Interrupted(ctx), err)
 	}
-	if _, across := t.Route(keys); consistent && across != nil { // within a route, nothing needs to pause
-		finding, stop := context.WithTimeout(ctx, max(a.timeout, minSnapshotTimeout))
-		defer stop()
-		snapshot, err := t.Snapshot(finding)
-		if err != nil {
-			return cmp.Or(admin.Interrupted(ctx), err)
-		}
-		pages, cursor = snapshot.Pages, snapshot.Cursor()
-	} else if !printCursor {
-		return a.dump(ctx, c, t, kv.Range{Interval: keys})
-	}
-	if err := a.dumpSnapshot(ctx, pages, keys); err != nil || !printCursor {
+	if err = cmp.Or(err, out.Flush()); err != nil || !printCursor {
 		return err
 	}
 	return printLine(a.err, "cursor: %s", cursor)
+}
+
+// presentMoment pauses the table's writes only if nothing else gives a consistent moment.
+func presentMoment(ctx context.Context, t *client.Table, keys kv.Interval, consistent bool) (*client.TableMoment, error) {
+	m, err := t.ControlPlane().Present(ctx, keys, false)
+	if err != nil || m.Whole || !consistent {
+		return m, err
+	}
+	if m, err = t.ControlPlane().Present(ctx, keys, true); err != nil {
+		cause, next := advice.Split(err)
+		return nil, advice.Wrap(err, next+"; after `tagma upgrade` a dump needs no pause, and --consistent=false accepts parts of transactions", "%s", cause)
+	}
+	return m, nil
 }
 
 // dumpAtCursor writes some keys of a table as they were at a cursor.

@@ -113,7 +113,7 @@ func (a *app) getPages(cmd *cobra.Command, c *client.Client, op kv.Range, given 
 		if past, err = a.positionAt(cmd, s, op.Interval, at); err != nil {
 			return err
 		}
-		op.Revision, given = past.revision, past.cursor
+		op.Revision, op.Before, given = past.moment.Revision, past.moment.Before, past.cursor
 	}
 	var whole wholeRange
 	var cursor string

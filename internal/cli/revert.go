@@ -24,8 +24,8 @@ It puts the old value of each key that has changed since, and then deletes the k
 that did not exist. Without --yes, it only lists what it would do.
 
 These are ordinary writes: watchers see them, and a revert can itself be reverted.
-It may also undo the writes of the second before --at. Each shard and keyspace is taken
-by itself, so a transaction across them from around that time can be undone in part.
+It may also undo the writes of the second before --at. It undoes a transaction across
+the shards of a table wholly or not at all, apart from the keys that it lists as left.
 The writes of the whole second of --until stay, so give a time after the mistake's end.
 Users, roles and leases stay as they are.
 
@@ -214,8 +214,8 @@ func (r *reverter) newPlan(ctx context.Context, target *revert.Target, span reve
 }
 
 func (r *reverter) runPlan(ctx context.Context, target *revert.Target, p *revert.Plan, resumed bool) error {
-	if p.Keys() > 0 && target.MaySpanShards(ctx) {
-		r.warn(r.cmd, "each shard is taken by itself, so a transaction across shards from the seconds around "+p.Span().At.Format(time.RFC3339)+" can be undone in part")
+	if p.Keys() > 0 && p.MaySplitTransactions() {
+		r.warn(r.cmd, beforeUpgrade(p.Span().At)+" can be undone in part")
 	}
 	list := newRevertList(r, p.Keys())
 	counts, err := target.Run(ctx, p, revert.Options{Write: r.yes, Leased: r.leased, Recreate: r.recreate, Report: list.add})

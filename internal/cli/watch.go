@@ -75,7 +75,7 @@ func (a *app) watchCmd() *cobra.Command {
 						return err
 					}
 					if o.Cursor = past.cursor; o.Cursor == "" {
-						o.From = past.revision + 1
+						o.From, o.Since = past.moment.Revision+1, past.moment.Before
 					}
 				}
 				return a.watch(cmd.Context(), c, s, keys, items, o, run)

@@ -160,11 +160,11 @@ func (u *undo) readAt(ctx context.Context, at time.Time) (keyValues, error) {
 		_, err = u.table.List(ctx, op, cursor, Collect(&pairs))
 		return u.valuesOf(pairs), err
 	}
-	revision, err := u.data.Keyspace().RevisionAt(ctx, at)
+	moment, err := u.data.Keyspace().MomentAt(ctx, at)
 	if err != nil {
 		return nil, err
 	}
-	op.Revision = revision
+	op.Revision, op.Before = moment.Revision, moment.Before
 	err = u.data.Keyspace().Pages(ctx, op, Collect(&pairs))
 	return u.valuesOf(pairs), err
 }

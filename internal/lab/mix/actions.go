@@ -242,7 +242,7 @@ func (t *turn) changeTables(ctx context.Context) error {
 
 func (t *turn) dump(ctx context.Context) error {
 	called := model.Now()
-	r := t.operate(ctx, "dump", "--table", t.apps.Bank.Name, "--consistent")
+	r := t.operate(ctx, "dump", "--table", t.apps.Bank.Name)
 	if r.code != 0 {
 		return r.err()
 	}

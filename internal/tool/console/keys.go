@@ -70,8 +70,9 @@ func (c *connection) requireKeyValue() error {
 }
 
 type keyPage struct {
-	Revision int64    `json:"revision,string"` // 0 for a table
-	At       string   `json:"at,omitempty"`    // the time at which the keys were read, in RFC 3339
+	Revision int64    `json:"revision,string"`     // 0 for a table
+	At       string   `json:"at,omitempty"`        // the time at which the keys were read, in RFC 3339
+	MaySplit bool     `json:"may_split,omitempty"` // at that time, a transaction across shards can appear in part
 	Keys     []keyRow `json:"keys"`
 	Next     string   `json:"next"` // ID of the key at which the next page starts
 
@@ -117,7 +118,7 @@ func (x *reader) showPage(reply kv.RangeReply, revision int64) keyPage {
 	}
 	page := keyPage{Revision: revision, Keys: []keyRow{}, Next: keyID.EncodeToString(reply.Next)}
 	if !x.at.IsZero() {
-		page.At = x.at.UTC().Format(time.RFC3339)
+		page.At, page.MaySplit = x.at.UTC().Format(time.RFC3339), x.maySplit
 	}
 	if x.items != nil {
 		for _, name := range keyNames(x.items) {

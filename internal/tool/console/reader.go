@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -28,6 +29,8 @@ type reader struct {
 	table  *client.Table // nil for a keyspace
 	items  *schema.Table // nil unless it is a DynamoDB table
 	at     time.Time     // zero for the present
+
+	maySplit bool // the page at that time may have a part of a transaction
 }
 
 // addressOf returns what a request wants to read, if its viewer may.
@@ -95,29 +98,59 @@ func (x *reader) openTable(ctx context.Context, name string) (err error) {
 	return err
 }
 
-// revision returns that of the holder at the reader's time, or 0 for the present.
-func (x *reader) revision(ctx context.Context) (int64, error) {
+// moment returns that of the holder at the reader's time. It is zero for the present.
+func (x *reader) moment(ctx context.Context) (client.Moment, error) {
 	if x.at.IsZero() {
-		return 0, nil
+		return client.Moment{}, nil
 	}
-	return x.holder.RevisionAt(ctx, x.at)
+	return x.holder.MomentAt(ctx, x.at)
+}
+
+// revision returns one at which the key is as it was at the reader's time, or 0 for the present.
+func (x *reader) revision(ctx context.Context) (int64, error) {
+	m, err := x.moment(ctx)
+	if err != nil || m.Before == 0 {
+		return m.Revision, err
+	}
+	present, err := x.holder.Execute(ctx, kv.Access{Do: kv.AccessStatus})
+	if err != nil {
+		return 0, err
+	}
+	errFound := errors.New("found")
+	op := kv.Changes{From: kv.Position{Revision: m.Revision + 1}, To: present.Revision, Writers: true}
+	err = x.holder.ControlPlane().ChangePages(ctx, op, kv.Key(x.key), func(events []kv.Event) error {
+		if len(events) == 0 {
+			return nil
+		}
+		if next := &events[0]; m.Has(next) { // only the next version can be dated before the time
+			m.Revision = next.KV.Mod
+		}
+		return errFound
+	})
+	if errors.Is(err, errFound) {
+		err = nil
+	}
+	return m.Revision, err
 }
 
 // page reads one page at the reader's time. The revision is 0 for a table, because each shard has its own.
 func (x *reader) page(ctx context.Context, op kv.Range) (_ kv.RangeReply, revision int64, err error) {
 	if x.table == nil {
-		if op.Revision, err = x.revision(ctx); err != nil {
+		m, err := x.moment(ctx)
+		if err != nil {
 			return kv.RangeReply{}, 0, err
 		}
-		op.Part = true
+		op.Revision, op.Before, op.Part = m.Revision, m.Before, true
 		reply, present, err := x.holder.Range(ctx, op)
 		return reply, cmp.Or(op.Revision, present), err
 	}
 	var cursor string
 	if !x.at.IsZero() {
-		if cursor, err = x.table.CursorAt(ctx, op.Interval, x.at); err != nil {
+		m, err := x.table.ControlPlane().MomentAt(ctx, op.Interval, x.at)
+		if err != nil {
 			return kv.RangeReply{}, 0, err
 		}
+		cursor, x.maySplit = m.Cursor, !m.Whole
 	}
 	page, err := x.table.Page(ctx, op, cursor)
 	return page.RangeReply, 0, err

@@ -22,6 +22,8 @@ const (
 	mirrorPageBytes = 1 << 20
 )
 
+var errCompactedTooFast = advice.Refuse("compact less often or keep more history, and try again", "history is compacted faster than the keys can be read at one revision")
+
 // Pages is client.Client.Pages for the present keys of one or more keyspaces, merged in key
 // order, which a compaction does not interrupt. It first copies each keyspace at one revision
 // to a temporary file. yield gets the revision of the last one, and is called at least once.
@@ -113,26 +115,39 @@ type mirror struct {
 	bucket []byte
 
 	oldest, newest int64 // revisions between which the parts of the copy were read
+
+	at client.Moment // unless zero, scan reads that and not the present, until it is compacted
 }
 
 // fill returns the revision at which the bucket holds exactly the keys.
 func (m *mirror) fill(ctx context.Context) (revision int64, err error) {
-	err = m.db.update(0, func(tx *bbolt.Tx) error {
+	if err = m.createBucket(); err == nil {
+		err = m.refresh(ctx)
+	}
+	if err == nil {
+		err = m.catchUp(ctx)
+	}
+	return m.newest, err
+}
+
+func (m *mirror) createBucket() error {
+	return m.db.update(0, func(tx *bbolt.Tx) error {
 		_, err := tx.CreateBucket(m.bucket)
 		return err
 	})
-	if err == nil {
-		err = m.refresh(ctx)
-	}
+}
+
+// catchUp brings all parts of the copy to one revision.
+func (m *mirror) catchUp(ctx context.Context) (err error) {
 	for round := 0; err == nil && m.oldest != m.newest; round++ {
 		if round == maxCatchUps {
-			return 0, advice.Refuse("compact less often or keep more history, and try again", "history is compacted faster than the keys can be read at one revision")
+			return errCompactedTooFast
 		}
 		if err = m.replay(ctx); errors.Is(err, kv.CodeCompacted) {
 			err = m.refresh(ctx)
 		}
 	}
-	return m.newest, err
+	return err
 }
 
 // replay applies the changes between the oldest and the newest part.
@@ -182,7 +197,9 @@ func (m *mirror) refresh(ctx context.Context) error {
 // scan reads a range at the present, and moves to a newer revision whenever its own is compacted.
 func (m *mirror) scan(ctx context.Context, op kv.Range, yield func(part kv.Interval, page kv.RangeReply) error) error {
 	for {
-		err := m.source.Pages(ctx, op, func(page kv.RangeReply, revision int64) error {
+		op.Revision, op.Before = m.at.Revision, m.at.Before
+		err := m.source.Pages(ctx, op, func(page kv.RangeReply, present int64) error {
+			revision := cmp.Or(op.Revision, present)
 			m.oldest, m.newest = cmp.Or(m.oldest, revision), max(m.newest, revision)
 			part := op.Interval
 			if len(page.Rest) > 0 {
@@ -190,9 +207,10 @@ func (m *mirror) scan(ctx context.Context, op kv.Range, yield func(part kv.Inter
 			}
 			return yield(part, page)
 		})
-		if !errors.Is(err, kv.CodeCompacted) { // the first page never is
+		if !errors.Is(err, kv.CodeCompacted) { // the first page at the present never is
 			return err
 		}
+		m.at = client.Moment{}
 	}
 }
 

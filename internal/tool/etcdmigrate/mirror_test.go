@@ -1,6 +1,7 @@
 package etcdmigrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -18,6 +19,7 @@ import (
 // busyStore is written to, and maybe compacted, before each read. Its pages have 8 keys.
 type busyStore struct {
 	random    *rand.Rand
+	prefix    string             // of its keys
 	states    []map[string]kv.KV // by revision
 	events    []kv.Event         // likewise
 	compacted int64
@@ -27,7 +29,7 @@ type busyStore struct {
 func (s *busyStore) revision() int64 { return int64(len(s.states) - 1) }
 
 func (s *busyStore) write() {
-	state, key := maps.Clone(s.states[s.revision()]), fmt.Sprint(s.random.IntN(60))
+	state, key := maps.Clone(s.states[s.revision()]), fmt.Sprint(s.prefix, s.random.IntN(60))
 	e := kv.Event{Deleted: s.random.IntN(3) == 0, KV: kv.KV{Key: []byte(key), Value: fmt.Append(nil, s.random.Int()), Mod: s.revision() + 1}}
 	if state[key] = e.KV; e.Deleted {
 		delete(state, key)
@@ -53,7 +55,7 @@ func (s *busyStore) at(revision int64) (pairs []kv.KV) {
 
 func (s *busyStore) Pages(_ context.Context, op kv.Range, yield func(kv.RangeReply, int64) error) error {
 	s.disturb()
-	for revision := s.revision(); revision >= s.compacted; s.disturb() {
+	for revision := cmp.Or(op.Revision, s.revision()); revision >= s.compacted; s.disturb() {
 		var page kv.RangeReply
 		for _, p := range s.at(revision) {
 			if !op.Contains(p.Key) {

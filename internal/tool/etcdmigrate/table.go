@@ -5,22 +5,30 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
-
-	"go.etcd.io/bbolt"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TablePages is Pages for the shards of t, which c has opened under a name and reads as user.
-func (s Scratch) TablePages(ctx context.Context, c *client.Client, t *client.Table, name, user string, keys kv.Interval, yield func(kv.RangeReply, int64) error) (err error) {
+// TableSource is some keys of a table.
+type TableSource struct {
+	Client *client.Client // has opened Table under Name
+	Table  *client.Table
+	Name   string
+	User   string // as whom the table is read
+	Keys   kv.Interval
+	// Present returns the moment at which the keys are to be read, as TableControl.Present does. A long copy calls it repeatedly.
+	Present func(context.Context) (*client.TableMoment, error)
+}
+
+// TablePages is Pages for the shards of a table, all as of one moment during the call. It returns that moment's cursor.
+func (s Scratch) TablePages(ctx context.Context, from TableSource, yield func(kv.RangeReply, int64) error) (cursor string, err error) {
 	// A shard by itself does not tell that its table was deleted, and may just be empty.
 	stillExists := sync.OnceValue(func() error {
-		now, err := c.Table(ctx, name)
-		if err == nil && now.ID() != t.ID() {
+		now, err := from.Client.Table(ctx, from.Name)
+		if err == nil && now.ID() != from.Table.ID() {
 			return advice.Refuse("run dump again", "the table was deleted and created again during the dump")
 		}
 		return err
@@ -31,44 +39,40 @@ func (s Scratch) TablePages(ctx context.Context, c *client.Client, t *client.Tab
 		}
 		return yield(page, revision)
 	}
-	if one, across := t.Route(keys); across == nil {
-		err = s.Pages(ctx, []*client.Client{one}, keys, checked)
-	} else {
-		err = s.merged(ctx, checked, func(db *database) (int64, error) {
-			return mirrorShards(ctx, db, keys, t.Shards, func(keyspace string) reader { return c.Keyspace(keyspace).As(user) })
+	err = s.merged(ctx, checked, func(db *database) (int64, error) {
+		m := tableMirror{db: db, keys: from.Keys, copies: map[string]*shardCopy{}, roundTime: roundTime}
+		m.open = func(keyspace string) shardReader { return shardClient{from.Client.Keyspace(keyspace).As(from.User)} }
+		return 0, m.fill(ctx, func() (map[string]client.Moment, error) {
+			moment, err := from.Present(ctx)
+			if err != nil {
+				return nil, err
+			}
+			cursor = moment.Cursor
+			return moment.Shards(), nil
 		})
-	}
+	})
 	if errors.As(err, new(kv.Code)) || errors.Is(err, client.ErrNoTable) {
-		return cmp.Or(stillExists(), err)
+		return "", cmp.Or(stillExists(), err)
 	}
-	return err
+	return cursor, err
 }
 
-// mirrorShards copies each shard into a bucket. If one splits before its copy is complete, its
-// descendants are copied instead. One that splits afterwards has no need of that.
-func mirrorShards(ctx context.Context, db *database, keys kv.Interval, list func(context.Context) ([]client.TableShard, error), open func(keyspace string) reader) (revision int64, _ error) {
-	todo, err := list(ctx)
-	for err == nil && len(todo) > 0 {
-		shard := todo[0]
-		m := mirror{source: open(shard.Keyspace), keys: keys, db: db, bucket: []byte(shard.Place)}
-		todo = todo[1:]
-		if revision, err = m.fill(ctx); !errors.Is(err, kv.CodeSplit) {
-			continue
-		}
-		now, failed := list(ctx)
-		now = slices.DeleteFunc(now, func(s client.TableShard) bool { return !descends(s.Place, shard.Place) })
-		if failed != nil || len(now) == 0 {
-			return 0, cmp.Or(failed, err)
-		}
-		todo, err = append(now, todo...), db.update(0, func(tx *bbolt.Tx) error { return tx.DeleteBucket(m.bucket) })
+// shardClient implements shardReader.
+type shardClient struct{ *client.Client }
+
+func (c shardClient) lateChanges(ctx context.Context, keys kv.Interval, m client.Moment, yield func([]kv.Event) error) error {
+	present, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
+	if err != nil {
+		return err
 	}
-	return revision, err
+	op := kv.Changes{From: kv.Position{Revision: m.Revision + 1}, To: present.Revision, Writers: true}
+	return c.ControlPlane().ChangePages(ctx, op, keys, func(events []kv.Event) error {
+		return yield(slices.DeleteFunc(events, func(e kv.Event) bool { return !m.Has(&e) }))
+	})
 }
 
-// descends reports whether a client.TableShard.Place has come from another by splits.
-func descends(place, ancestor string) bool {
-	if !strings.Contains(ancestor, "/") {
-		ancestor += "/"
-	}
-	return len(place) > len(ancestor) && strings.HasPrefix(place, ancestor)
+func (c shardClient) generation(ctx context.Context) (int64, error) {
+	result, err := c.Execute(ctx, kv.GetHistory{})
+	history, _ := result.Reply.(kv.HistoryReply)
+	return history.Generation, err
 }

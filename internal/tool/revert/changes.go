@@ -14,7 +14,8 @@ import (
 type changedKeys struct {
 	bounds
 	keys  disksort.Map[change]
-	limit int // of the memory of keys, in bytes
+	limit int   // of the memory of keys, in bytes
+	base  int64 // the last revision so far that bounds.from has
 }
 
 const keyMemory = 16 << 20 // the usual changedKeys.limit
@@ -22,7 +23,9 @@ const keyMemory = 16 << 20 // the usual changedKeys.limit
 // change sums up consecutive events of a key. Its fields are exported for encoding/binary.
 type change struct {
 	Old, Present state
-	First, Last  int64           // the revisions of the events
+	Last         int64           // the revision of the last event
+	InSpan       bool            // the first event is before Span.Until
+	Later        bool            // the last event is not
 	Value        disksort.Extent // the old one
 	HasOld       bool            // otherwise Old and Value are not set
 }
@@ -42,25 +45,32 @@ func stateOf(pair *kv.KV) state {
 }
 
 func newChangedKeys(b bounds, scratchDir string) *changedKeys {
-	c := &changedKeys{bounds: b, limit: keyMemory}
+	c := &changedKeys{bounds: b, limit: keyMemory, base: b.from.Revision}
 	c.keys.Dir = scratchDir
 	return c
 }
 
 // add takes the events in their order.
 func (c *changedKeys) add(e *kv.Event) error {
-	k := c.keys.Get(e.KV.Key)
+	if c.from.Has(e) { // a transaction across shards that was applied late
+		c.base = e.KV.Mod
+		return nil
+	}
+	if !c.now.Has(e) { // the condition of the write finds it
+		return nil
+	}
+	k, inSpan := c.keys.Get(e.KV.Key), c.until.Has(e)
 	if k == nil {
-		if e.KV.Mod > c.until && !c.keys.Spilled() {
+		if !inSpan && !c.keys.Spilled() {
 			return nil
 		}
-		k = &change{First: e.KV.Mod}
+		k = &change{InSpan: inSpan}
 		if err := c.keepOld(k, e); err != nil {
 			return err
 		}
 		c.keys.Add(e.KV.Key, k)
 	}
-	k.Last, k.Present = e.KV.Mod, state{}
+	k.Last, k.Later, k.Present = e.KV.Mod, !inSpan, state{}
 	if !e.Deleted {
 		k.Present = stateOf(&e.KV)
 	}
@@ -70,12 +80,12 @@ func (c *changedKeys) add(e *kv.Event) error {
 // keepOld saves the state before an event, if that may be the key's first in the span.
 func (c *changedKeys) keepOld(k *change, e *kv.Event) (err error) {
 	switch {
-	case e.KV.Mod > c.until:
+	case !k.InSpan:
 		return nil
 	case e.Prev == nil && (e.Deleted || e.KV.Version > 1): // it must not pass for a new key, which would be deleted
 		return kv.CodeCompacted
 	case e.Prev == nil:
-	case e.Prev.Mod > c.from && c.keys.Spilled(): // a run has the first
+	case e.Prev.Mod > c.base && c.keys.Spilled(): // a run has the first
 		return nil
 	default:
 		k.Value, err = c.keys.Append(e.Prev.Value)
@@ -86,10 +96,12 @@ func (c *changedKeys) keepOld(k *change, e *kv.Event) (err error) {
 
 // entries yields those of the keys that differ from their old state, in ascending order.
 func (c *changedKeys) entries(yield func(*entry) error) error {
-	join := func(earlier, later *change) { earlier.Last, earlier.Present = later.Last, later.Present }
+	join := func(earlier, later *change) {
+		earlier.Last, earlier.Later, earlier.Present = later.Last, later.Later, later.Present
+	}
 	return c.keys.Each(join, func(key string, k *change) error {
 		switch {
-		case k.First > c.until:
+		case !k.InSpan:
 			return nil
 		case !k.HasOld: // the history lacks an event
 			return kv.CodeCompacted
@@ -106,7 +118,7 @@ func (c *changedKeys) entries(yield func(*entry) error) error {
 
 func (c *changedKeys) entryOf(key string, k *change) (*entry, error) {
 	e := &entry{Key: []byte(key), Missing: !k.Present.Exists, Lease: k.Present.Lease,
-		Changed: k.Last, Planned: c.now, Later: k.Last > c.until}
+		Changed: k.Last, Planned: max(c.now.Revision, k.Last), Later: k.Later}
 	if !k.Old.Exists {
 		return e, nil
 	}

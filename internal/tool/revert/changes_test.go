@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/disksort"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -21,11 +22,15 @@ func liveHeap() int64 {
 	return int64(m.HeapAlloc)
 }
 
+func atRevisions(from, until, now int64) bounds {
+	return bounds{client.Moment{Revision: from}, client.Moment{Revision: until}, client.Moment{Revision: now}}
+}
+
 // randomHistory returns the events after b.from, and the entries that undo them.
 func randomHistory(dice *rand.Rand, b bounds) (events []kv.Event, want []*entry) {
 	pairs, last, inSpan := map[string]*kv.KV{}, map[string]int64{}, map[string]bool{}
 	var then map[string]*kv.KV
-	for revision := int64(1); revision <= b.now; revision++ {
+	for revision := int64(1); revision <= b.now.Revision; revision++ {
 		key := fmt.Sprint("k", dice.IntN(40))
 		e := kv.Event{KV: kv.KV{Key: []byte(key), Mod: revision}, Prev: pairs[key]}
 		if e.Deleted = e.Prev != nil && dice.IntN(3) == 0; e.Deleted {
@@ -34,13 +39,13 @@ func randomHistory(dice *rand.Rand, b bounds) (events []kv.Event, want []*entry)
 			e.KV.Value, e.KV.Lease = []byte("ab")[:dice.IntN(3)], dice.Int64N(2)
 			pairs[key] = &e.KV
 		}
-		if revision <= b.from {
+		if revision <= b.from.Revision {
 			then = maps.Clone(pairs)
 			continue
 		}
 		events = append(events, e)
 		last[key] = revision
-		inSpan[key] = inSpan[key] || revision <= b.until
+		inSpan[key] = inSpan[key] || revision <= b.until.Revision
 	}
 	for _, key := range slices.Sorted(maps.Keys(inSpan)) {
 		old, now := then[key], pairs[key]
@@ -48,7 +53,7 @@ func randomHistory(dice *rand.Rand, b bounds) (events []kv.Event, want []*entry)
 		if same || !inSpan[key] {
 			continue
 		}
-		e := &entry{Key: []byte(key), Missing: now == nil, Changed: last[key], Planned: b.now, Later: last[key] > b.until}
+		e := &entry{Key: []byte(key), Missing: now == nil, Changed: last[key], Planned: b.now.Revision, Later: last[key] > b.until.Revision}
 		if old != nil {
 			e.Old = &oldValue{old.Value, old.Lease}
 		}
@@ -64,7 +69,7 @@ func TestEntriesUndoAHistoryWithAnyMemory(t *testing.T) {
 	dir := t.TempDir()
 	for seed := range uint64(60) {
 		dice := rand.New(rand.NewPCG(seed, 0))
-		b := bounds{from: 50, until: 51 + dice.Int64N(100), now: 150}
+		b := atRevisions(50, 51+dice.Int64N(100), 150)
 		events, want := randomHistory(dice, b)
 		changed := newChangedKeys(b, dir)
 		changed.limit = []int{1, 3 * disksort.KeyOverhead, 20 * disksort.KeyOverhead, keyMemory}[seed%4]
@@ -84,10 +89,42 @@ func TestEntriesUndoAHistoryWithAnyMemory(t *testing.T) {
 	}
 }
 
+// A transaction across shards may be applied after the revision of a later second than its own.
+func TestChangesAreSelectedByTheirTimes(t *testing.T) {
+	b := bounds{client.Moment{Revision: 2, Before: 10}, client.Moment{Revision: 4, Before: 20}, client.Moment{Revision: 6, Before: 30}}
+	history := []struct {
+		key    string
+		second int64
+	}{{"before", 9}, {"undone", 10}, {"before", 19}, {"later", 20}, {"undone", 29}, {"before", 30}} // revisions 3 to 8
+	want := []*entry{
+		{Key: []byte("before"), Old: &oldValue{Value: []byte("9")}, Changed: 5, Planned: 6},
+		{Key: []byte("undone"), Changed: 7, Planned: 7, Later: true},
+	}
+	for _, limit := range []int{1, keyMemory} {
+		changed, pairs := newChangedKeys(b, t.TempDir()), map[string]*kv.KV{}
+		changed.limit = limit
+		var err error
+		for i, x := range history {
+			pair := kv.KV{Key: []byte(x.key), Value: fmt.Append(nil, x.second), Mod: int64(3 + i)}
+			err = errors.Join(err, changed.add(&kv.Event{KV: pair, Prev: pairs[x.key], Writer: &kv.Writer{Second: x.second}}))
+			pairs[x.key] = &pair
+		}
+		var got []*entry
+		err = errors.Join(err, changed.entries(func(e *entry) error {
+			got = append(got, e)
+			return nil
+		}))
+		changed.close()
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("the plan is\n%s\nwant\n%s(%v)", encodePlan(t, header{}, got...), encodePlan(t, header{}, want...), err)
+		}
+	}
+}
+
 func TestMemoryDoesNotGrowWithTheKeys(t *testing.T) {
 	const count, limit = 30_000, 256 << 10
 	before, seen := liveHeap(), 0
-	changed := newChangedKeys(bounds{1, 2, 2}, t.TempDir())
+	changed := newChangedKeys(atRevisions(1, 2, 2), t.TempDir())
 	defer changed.close()
 	changed.limit = limit
 	for i := range count {

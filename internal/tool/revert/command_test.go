@@ -246,7 +246,6 @@ func TestUnfinishedRevertIsFinishedOrCancelled(t *testing.T) {
 	c.expectExit(2, "--until must be", "revert --until 2h --at "+when)
 	c.expectExit(1, "there is no unfinished revert", "revert --cancel")
 	c.expectExit(0, "put    \"deleted\"\n", "revert --at "+when)
-	c.expectExit(0, "can be undone in part", "revert --at "+when)
 	until := c.mark()
 	c.expectExit(0, "Writes from "+until.Format(time.RFC3339)+" on stay", "revert --at "+when+" --until "+until.Add(time.Second/2).Format(time.RFC3339Nano))
 	if c.planned() {

@@ -14,5 +14,8 @@
 //
 // The condition survives splits and moves, because a shard's children continue its revisions and have its history.
 //
+// The planner selects changes by their times, which all parts of a transaction share. So it undoes a transaction
+// across shards wholly or not at all, apart from the keys that it leaves and lists.
+//
 // Memory does not grow with the changes: the planner sorts a shard's keys in a temporary file if they are many.
 package revert

@@ -22,6 +22,8 @@ type Plan struct {
 	path    string // empty for a preview's, whose file has no name
 	file    *os.File
 	release func()
+
+	maySplit bool // not saved
 }
 
 // Span returns the time whose changes the plan undoes.
@@ -29,6 +31,10 @@ func (p *Plan) Span() Span { return p.header.Span }
 
 // Keys returns the number of keys in the plan.
 func (p *Plan) Keys() int64 { return p.entries }
+
+// MaySplitTransactions reports whether a new plan can undo a transaction across shards in part,
+// because its time is before the upgrade to protocol version 9.
+func (p *Plan) MaySplitTransactions() bool { return p.maySplit }
 
 // Close leaves a saved plan for a repetition.
 func (p *Plan) Close() { p.release() }

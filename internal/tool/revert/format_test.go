@@ -166,7 +166,7 @@ func TestPlanFileIsWholePrivateAndLocked(t *testing.T) {
 func TestMemoryDoesNotGrowWithTheValues(t *testing.T) {
 	const count, size = 96, 256 << 10
 	before, seen := liveHeap(), 0
-	changed := newChangedKeys(bounds{1, 2, 2}, t.TempDir())
+	changed := newChangedKeys(atRevisions(1, 2, 2), t.TempDir())
 	defer changed.close()
 	for i := range byte(count) {
 		page := bytes.Repeat([]byte{i}, size) // as in a reply, the key shares its memory
@@ -192,7 +192,7 @@ func TestMemoryDoesNotGrowWithTheValues(t *testing.T) {
 
 func TestEventWithoutItsOldValueIsNoNewKey(t *testing.T) {
 	for _, e := range []kv.Event{{Deleted: true, KV: kv.KV{Mod: 2}}, {KV: kv.KV{Mod: 2, Version: 2}}} {
-		changed := newChangedKeys(bounds{1, 2, 2}, t.TempDir())
+		changed := newChangedKeys(atRevisions(1, 2, 2), t.TempDir())
 		if err := changed.add(&e); !errors.Is(err, kv.CodeCompacted) {
 			t.Errorf("%+v gives %v", e, err)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -53,12 +54,12 @@ func (w *planner) write(ctx context.Context, t *Target) error {
 	if err := w.out.write(line{Header: h}); err != nil {
 		return err
 	}
-	err := t.eachShard(ctx, h.keys(), func(shard *client.Client) error { return w.addShard(ctx, shard) })
-	if t.table != nil && errors.As(err, new(*client.TimeError)) { // one shard's oldest time may not work in the others
-		if _, refusal := t.table.CursorAt(ctx, h.keys(), h.At); refusal != nil {
-			return refusal
-		}
+	boundsOf, whole, err := t.resolve(ctx, h)
+	if err != nil {
+		return err
 	}
+	w.plan.maySplit = !whole
+	err = t.eachShard(ctx, h.keys(), func(p shard.Place, c *client.Client) error { return w.addShard(ctx, c, boundsOf(p)) })
 	if errors.Is(err, kv.CodeCompacted) {
 		return advice.Wrap(err, "choose a later time, or use a backup", "the history was compacted while the revert was being planned")
 	}
@@ -69,16 +70,20 @@ func (w *planner) write(ctx context.Context, t *Target) error {
 }
 
 // addShard adds all entries of a shard or none, because after a split its children are planned afresh.
-func (w *planner) addShard(ctx context.Context, shard *client.Client) error {
+func (w *planner) addShard(ctx context.Context, c *client.Client, b bounds) error {
 	h := &w.plan.header
-	b, err := boundsOf(ctx, shard, h)
-	if err != nil || b.from >= b.until {
+	if !b.known() {
+		return errRestored
+	}
+	// The history silently leaves out the keys that a user may not read.
+	last, err := c.Execute(ctx, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: h.keys(), Read: true}})
+	if err != nil || b.from.Revision >= last.Revision {
 		return err
 	}
 	changed := newChangedKeys(b, w.scratchDir)
 	defer changed.close()
-	op := kv.Changes{From: kv.Position{Revision: b.from + 1}, To: b.now, PrevKV: true}
-	err = shard.ControlPlane().ChangePages(ctx, op, h.keys(), func(events []kv.Event) error {
+	op := kv.Changes{From: kv.Position{Revision: b.from.Revision + 1}, To: last.Revision, PrevKV: true, Writers: true}
+	err = c.ControlPlane().ChangePages(ctx, op, h.keys(), func(events []kv.Event) error {
 		for i := range events {
 			if err := changed.add(&events[i]); err != nil {
 				return err
@@ -99,25 +104,4 @@ func (w *planner) addShard(ctx context.Context, shard *client.Client) error {
 		w.plan.entries++
 		return w.out.write(line{Entry: e})
 	})
-}
-
-// bounds are the revisions of one shard at Span.At, at Span.Until and at the plan.
-type bounds struct{ from, until, now int64 }
-
-func boundsOf(ctx context.Context, shard *client.Client, h *header) (b bounds, err error) {
-	if b.from, err = shard.RevisionAt(ctx, h.At); err != nil {
-		return b, err
-	}
-	if !h.Until.IsZero() {
-		if b.until, err = shard.RevisionAt(ctx, h.Until); err != nil {
-			return b, err
-		}
-	}
-	// The history silently leaves out the keys that a user may not read.
-	now, err := shard.Execute(ctx, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: h.keys(), Read: true}})
-	b.now = now.Revision
-	if h.Until.IsZero() {
-		b.until = b.now
-	}
-	return b, err
 }

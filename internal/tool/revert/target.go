@@ -73,18 +73,6 @@ func Open(c *client.Client, table *client.Table, s Scope, isDynamoDB bool) (*Tar
 	return t, nil
 }
 
-// MaySpanShards reports whether the target is a table that has several shards, or that cannot be shown to have only one.
-func (t *Target) MaySpanShards(ctx context.Context) bool {
-	if t.table == nil {
-		return false
-	}
-	if len(t.table.Keyspaces()) > 1 {
-		return true
-	}
-	shards, err := t.table.Shards(ctx) // the only known one may have split
-	return err != nil || len(shards) > 1
-}
-
 // header returns what binds a plan to the target.
 func (t *Target) header(span Span) header {
 	cluster := t.client.Genesis().ID()
@@ -124,24 +112,26 @@ func (h *header) keys() kv.Interval {
 	return kv.Interval{Key: []byte{0}, End: []byte{0}}
 }
 
+var errRestored = advice.Refuse("try again", "the table was restored while the revert was being planned")
+
 // shardsAtOnce bounds the shards whose changed keys are in memory.
 const shardsAtOnce = 16
 
 // eachShard calls read concurrently for each shard that has some of the keys. A keyspace is its own only shard.
 // If a call fails because its shard has split, the children get one each.
-func (t *Target) eachShard(ctx context.Context, keys kv.Interval, read func(*client.Client) error) error {
+func (t *Target) eachShard(ctx context.Context, keys kv.Interval, read func(shard.Place, *client.Client) error) error {
 	if t.table == nil {
-		return read(t.client)
+		return read(shard.Place{}, t.client)
 	}
 	var restored atomic.Bool
 	turns := make(chan struct{}, shardsAtOnce)
-	return t.table.ControlPlane().Leaves(ctx, t.table.ControlPlane().PlaceOf(keys), func() { restored.Store(true) }, func(_ shard.Place, c *client.Client) error {
+	return t.table.ControlPlane().Leaves(ctx, t.table.ControlPlane().PlaceOf(keys), func() { restored.Store(true) }, func(p shard.Place, c *client.Client) error {
 		turns <- struct{}{}
 		defer func() { <-turns }()
 		if restored.Load() { // the walk has started again, and read cannot take back what it has done
-			return advice.Refuse("try again", "the table was restored while the revert was being planned")
+			return errRestored
 		}
-		return read(c)
+		return read(p, c)
 	})
 }
 

@@ -3,27 +3,10 @@ package revert
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 )
-
-func TestOnlyATableWithSeveralShardsSpansThem(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, startCluster(t, 1, nil), aKeyspace)
-	if w.target().MaySpanShards(t.Context()) {
-		t.Error("a keyspace has shards")
-	}
-	for name, shards := range map[string]int{"one": 1, "two": 2} {
-		var err error
-		w.table, err = w.client.CreateTable(t.Context(), name, client.TableOptions{TableLayout: client.TableLayout{Shards: shards}})
-		w.must(err)
-		if got := w.target().MaySpanShards(t.Context()); got != (shards > 1) {
-			t.Errorf("with %d shards, got %v", shards, got)
-		}
-	}
-}
 
 func TestKeyOfAnItemListsItsAttributesInOneOrder(t *testing.T) {
 	t.Parallel()

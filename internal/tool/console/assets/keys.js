@@ -24,7 +24,7 @@ export function keys() {
   return [
     form(source, prefix, at, itemKey),
     listed?.value?.at && h("p.advice.warn", { id: "past" }, "This is the past: the data as it was at ", h("b", pinned), ". ",
-      listed.value.revision === "0" && "Each shard is read by itself, so a transaction across shards can appear in part. ",
+      listed.value.may_split && "That is before the last upgrade, so a transaction across shards can appear in part. ",
       h("a", { href: here({ at: "", ...(key && { key }) }) }, "Show the present")),
     h("div.halves",
       h("section.card", { id: "key-list" }, needsPrefix ? empty("You may not list all keys", prefixHint) : loaded(listed, (page) => keyList(page, source, here)),
