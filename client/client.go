@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
-	"github.com/tagma-db/tagma/kv"
 )
 
 const (
@@ -63,7 +62,8 @@ type Client struct {
 	shards   *shardCache // likewise
 	txns     *txnState   // likewise
 	part     tablePart
-	as       kv.As // without an operation; see As
+	logins   *keyring // likewise
+	as       actor
 	caller   callerTraits
 	borrowed bool // Close does nothing
 }
@@ -92,7 +92,7 @@ func Open(o Options) (*Client, error) {
 
 func newClient(keyspace *conn.Keyspace) *Client {
 	return &Client{conn: keyspace, reads: &readLimits{pages: make(chan struct{}, pagesInFlight)},
-		shards: &shardCache{trees: map[shard.Table]*atomic.Pointer[shardTree]{}}, txns: new(txnState)}
+		shards: &shardCache{trees: map[shard.Table]*atomic.Pointer[shardTree]{}}, txns: new(txnState), logins: newKeyring(nil)}
 }
 
 // load reads the client directory, unless the options have a genesis and a key, and fills in the defaults.
@@ -140,7 +140,8 @@ func (c *Client) Keyspace(name string) *Client {
 
 // bind returns a client of another session on the same connection. It acts for no user.
 func (c *Client) bind(b conn.Binding) *Client {
-	return &Client{conn: c.conn.Router.Bind(b), reads: c.reads, shards: c.shards, txns: c.txns, caller: c.caller, borrowed: true}
+	return &Client{conn: c.conn.Router.Bind(b), reads: c.reads, shards: c.shards, txns: c.txns, logins: c.logins,
+		caller: c.caller, borrowed: true}
 }
 
 // fanOut is ControlPlane.FanOut.
@@ -192,6 +193,7 @@ func (c *Client) Suspects() []int { return c.conn.Router.Suspects() }
 // Close ends the client. Calls under way end with an Error.
 func (c *Client) Close() {
 	if !c.borrowed {
+		c.logins.awaitCatchUps(c.conn.Router.Timeout)
 		c.conn.Router.Close()
 	}
 }

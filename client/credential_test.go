@@ -33,8 +33,8 @@ func TestLoginsAreSingleUse(t *testing.T) {
 	user, shared, err := second.LoginWithToken(ctx, "token")
 	m.must(err)
 	want := []string{"kv.LoginChallenge", "kv.SingleUseLogin", "kv.As", "kv.LoginChallenge", "kv.SingleUseLogin"}
-	if user != kv.Root || shared != salt || !slices.Equal(ordered, want) {
-		t.Errorf("%v log %q in, with the salts %x and %x", ordered, user, salt, shared)
+	if user != kv.Root || shared == salt || !slices.Equal(ordered, want) {
+		t.Errorf("%v log %q in, with the secrets %x and %x", ordered, user, salt, shared)
 	}
 }
 

@@ -136,5 +136,5 @@ package client
 //   - Tables: table*.go have the operations, and shard*.go the routing to shards. See also snapshot.go, walk.go and
 //     watchcursor.go.
 //   - Verified reads and receipts: verified.go, proof*.go, receipt*.go, trustanchor.go.
-//   - Logins: login.go, credential.go, token.go.
+//   - Logins: login.go, tablelogin.go, credential.go, token.go, keyring.go, loginrenewal.go.
 //   - Operating a cluster: controlplane.go, tablecontrol.go, membership.go, upgrade.go, survey.go, evidence.go.

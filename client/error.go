@@ -48,6 +48,7 @@ var codeNext = map[kv.Code]string{
 	kv.CodeNoUser:          "name a user with --user",
 	kv.CodeNotLoggedIn:     "run `tagma user login NAME`",
 	kv.CodeDenied:          "ask a user with the root role to grant the permission; see `tagma user get NAME`",
+	kv.CodeTooManyLogins:   "log in once and keep the client open, or spread the hosts over more client keys; a new password ends all logins",
 	kv.CodeAccessDisabled:  "no login is needed until `tagma auth enable`",
 	kv.CodeUserNotFound:    "see `tagma user list`",
 	kv.CodeRoleNotFound:    "see `tagma role list`",

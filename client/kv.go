@@ -31,6 +31,7 @@ func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
 
 // send is Execute in the client's own keyspace.
 func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
+	c = c.senderOf(op)
 	raw, err := c.encode(ctx, op)
 	if err != nil {
 		return kv.Result{}, err
@@ -42,9 +43,9 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 		return c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || login || barrier, Indexed: isIndexable(op)})
 	}
 	if isKeepAlive(op) {
-		part := c.part
+		part, as := c.part, c.as
 		c = c.bind(conn.Binding{Keyspace: string(c.conn.Name), KeepAlives: c.caller.keepAlives()})
-		c.part = part
+		c.part, c.as = part, as
 	}
 	return c.result(ctx, &conn.Call{Op: raw, Transient: leavesNothing(op), Effect: effectOfAnswer})
 }
@@ -68,9 +69,8 @@ func (c *Client) encode(ctx context.Context, op kv.Op) ([]byte, error) {
 
 // envelope wraps an operation for the client's user and shard.
 func (c *Client) envelope(op kv.Op) kv.Op {
-	if as := c.as; as.User != "" {
-		as.Op = op
-		op = as
+	if user := c.as.user; user != "" {
+		op = kv.As{User: user, Salt: c.secretOf(user), Op: op}
 	}
 	return c.part.wrap(op)
 }
@@ -84,6 +84,20 @@ func (c *Client) read(ctx context.Context, raw []byte, exact bool) (kv.Result, e
 
 // result makes a call whose operation comes from encode.
 func (c *Client) result(ctx context.Context, k *conn.Call) (kv.Result, error) {
+	if !c.as.remembered {
+		return c.callOnce(ctx, k)
+	}
+	again := *k // a Call is used once
+	result, err := c.callOnce(ctx, k)
+	if again.Op, err = c.withOtherSecret(ctx, again.Op, err); again.Op == nil {
+		return result, err
+	}
+	result, err = c.callOnce(ctx, &again)
+	k.Horizon = again.Horizon
+	return result, err
+}
+
+func (c *Client) callOnce(ctx context.Context, k *conn.Call) (kv.Result, error) {
 	k.Checked, k.FanOut = true, k.FanOut || c.caller.fanOut
 	if k.MaxAge > 0 {
 		stale := *k // a Call is used once

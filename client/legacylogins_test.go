@@ -14,7 +14,7 @@ import (
 func TestGenesisTurnsLegacyLoginsOff(t *testing.T) {
 	t.Parallel()
 	for setting, want := range map[string]error{"on": nil, "off": kv.CodeDenied} {
-		g := testcluster.Genesis(1)
+		g := testcluster.PreviousGenesis(1)
 		g.Settings = map[string]string{"legacy-logins": setting}
 		c := testcluster.Connect(t, testcluster.Start(t, g, node.Options{}).Options).Keyspace("locked")
 		key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))

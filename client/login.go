@@ -1,12 +1,10 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"sync"
 
@@ -24,84 +22,148 @@ const (
 
 var argonMemory uint32 = 19 << 10 // KiB; this package's tests lower it
 
-// As is the client on behalf of a user of the keyspace's access rules, who has logged in
-// here. It shares the connection of c: close one of them.
-func (c *Client) As(user string) *Client { return c.AsLogin(user, [16]byte{}) }
+// actor says for whom a client acts.
+type actor struct {
+	user       string
+	salt       [16]byte // of each kv.As
+	remembered bool     // the keyring has the salt instead
+}
 
-// AsLogin is As for who logged in with one password, whose salt Login returned: with
-// another password the user is refused, also if somebody else logs in here with that.
-// That also holds once authentication has been disabled and enabled again.
-func (c *Client) AsLogin(user string, salt [16]byte) *Client {
+// As is the client on behalf of a user of the keyspace's access rules. The user must have logged in
+// through c, or through another client that derives from the same [Open], unless the client key has the
+// delegate right. It shares the connection of c: close one of them.
+func (c *Client) As(user string) *Client {
+	return c.actingAs(actor{user: user, remembered: user != ""})
+}
+
+// AsLogin is As for one login, whose secret Login returned. Any process with the same client key can use
+// that secret, so guard it like a password. Once the login has ended, it never works again.
+func (c *Client) AsLogin(user string, secret [16]byte) *Client {
+	return c.actingAs(actor{user: user, salt: secret})
+}
+
+func (c *Client) actingAs(a actor) *Client {
 	as := *c
-	as.as = kv.As{User: user, Salt: salt}
+	as.as = a
 	return &as
 }
 
-// Login lets this client act for a user: its key, in this keyspace, until Logout or until
-// the user gets another password or the cluster's login-ttl has passed. Calls then fail with
-// kv.CodeNotLoggedIn and have no effect; another Login renews it, also beforehand.
+// secretOf returns the Salt with which c acts for a user. A key with the delegate right needs no
+// login, so it does not depend on one that may have ended.
+func (c *Client) secretOf(user string) [16]byte {
+	switch {
+	case user == c.as.user && !c.as.remembered:
+		return c.as.salt
+	case c.conn.Router.MayDelegate():
+		return [16]byte{}
+	}
+	return c.logins.secretFor(c, user)
+}
+
+// hasSameLogin is for two clients of one keyspace.
+func (c *Client) hasSameLogin(other *Client) bool {
+	user := c.as.user
+	if c.as == other.as {
+		return true
+	}
+	return user == other.as.user && c.secretOf(user) == other.secretOf(user)
+}
+
+// senderOf returns the client that sends an operation. One that is about a login needs that login's secret,
+// even with the delegate right, and a kv.Logout need not be that of c's user.
+func (c *Client) senderOf(op kv.Op) *Client {
+	access, _ := op.(kv.Access)
+	_, shares := op.(kv.ShareLogin)
+	user := c.as.user
+	if access.Do == kv.Logout {
+		user = access.User
+	} else if !shares && access.Do != kv.LoginRenew {
+		return c
+	}
+	if user == c.as.user && !c.as.remembered {
+		return c
+	}
+	if access.Do == kv.Logout {
+		c.logins.dropKeys(c, user)
+	}
+	if secret := c.logins.secretFor(c, user); secret != [16]byte{} {
+		return c.AsLogin(user, secret)
+	}
+	return c
+}
+
+// Login lets this client act for a user in this keyspace: see [Client.As]. Other processes with the same
+// client key gain nothing. The client renews the login until it is closed, and the login expires a week after that.
+//
+// It ends sooner with a kv.Logout, a new password, a restore, the disabling of authentication, or the cluster's
+// login-ttl. Calls then fail with kv.CodeNotLoggedIn and have no effect; another Login renews it, also beforehand.
 // The password does not leave this process: replicas are
 // shown a signature by a key that is made of it. It works only once.
 //
-// The salt that it returns tells this password from the user's earlier and later ones:
-// see AsLogin. The empty password always fails with kv.CodeLoginFailed.
-func (c *Client) Login(ctx context.Context, user, password string) (salt [16]byte, err error) {
-	return c.login(ctx, user, password, keyOf)
+// It returns the login's secret, for [Client.AsLogin]. The empty password always fails with kv.CodeLoginFailed.
+func (c *Client) Login(ctx context.Context, user, password string) (secret [16]byte, err error) {
+	x, err := c.credentialOf(ctx, user, password, keyOf)
+	if err != nil {
+		return secret, err
+	}
+	granted, err := x.logInAndRemember(ctx, c.As(""))
+	return granted.salt, err
 }
 
 // keyDerivation is keyOf, or a cache of it.
 type keyDerivation func(ctx context.Context, user, password string, salt [16]byte) (ed25519.PrivateKey, error)
 
-func (c *Client) login(ctx context.Context, user, password string, derive keyDerivation) (salt [16]byte, err error) {
+// credentialOf derives the key of a password with the user's salt in c's keyspace.
+func (c *Client) credentialOf(ctx context.Context, user, password string, derive keyDerivation) (credential, error) {
 	ask := kv.Access{Do: kv.LoginSalt, User: user}
 	if password == "" {
 		ask.Signature[0] = 1 // replicas refuse it, so that their audit logs show the attempt
 	}
-	reply, _, err := execute[kv.AccessReply](ctx, c, ask)
+	reply, _, err := execute[kv.AccessReply](ctx, c.As(""), ask)
 	if err != nil {
-		return salt, err
+		return credential{}, err
 	}
 	if password == "" {
-		return salt, refusedBy(kv.CodeLoginFailed)
+		return credential{}, refusedBy(kv.CodeLoginFailed)
 	}
-	return c.provePassword(ctx, user, password, reply.Salt, derive)
+	key, err := derive(ctx, user, password, reply.Salt)
+	return credential{user: user, key: key}, err
 }
 
-// provePassword sends the replicas a login signed with the key derived from a password, and returns
-// the salt for AsLogin.
-func (c *Client) provePassword(ctx context.Context, user, password string, salt [16]byte, derive keyDerivation) ([16]byte, error) {
-	key, err := derive(ctx, user, password, salt)
+// logInOnce returns c on behalf of the credential's user, with a login that no other client gets and nobody renews.
+func (x credential) logInOnce(ctx context.Context, c *Client) (*Client, error) {
+	x.offer = offerOnly(newLoginSecret())
+	granted, err := x.logIn(ctx, c.As(""))
+	return c.AsLogin(x.user, granted.salt), err
+}
+
+// asRoot is logInOnce with root's password.
+func (c *Client) asRoot(ctx context.Context, password string) (*Client, error) {
+	x, err := c.credentialOf(ctx, kv.Root, password, keyOf)
 	if err != nil {
-		return salt, err
+		return nil, err
 	}
-	reply, err := credential{user, key}.logIn(ctx, c)
-	return cmp.Or(reply.Salt, salt), err
+	return x.logInOnce(ctx, c)
 }
 
 // HasEmptyPassword reports whether an earlier release stored the key of the empty password
 // for a user. Login refuses that password, but replicas see only keys, so a modified client
 // can use the account until its password is changed. Authentication must be enabled.
 //
-// Replicas do not reveal keys, so the check is a trial login, which is then undone.
+// Replicas do not reveal keys, so they test a signature of that key, which logs nobody in.
 func (c *Client) HasEmptyPassword(ctx context.Context, user string) (bool, error) {
-	_, err := c.As(user).Execute(ctx, kv.Access{Do: kv.AccessCheck})
-	loggedIn := err == nil
-	if err != nil && !errors.Is(err, kv.CodeNotLoggedIn) {
-		return false, err
-	}
+	c = c.As("")
+	x := credential{user: user}
 	reply, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.LoginSalt, User: user})
 	if err == nil {
-		_, err = c.provePassword(ctx, user, "", reply.Salt, keyOf)
+		x.key, err = keyOf(ctx, user, "", reply.Salt)
 	}
-	if errors.Is(err, kv.CodeLoginFailed) {
-		return false, nil
+	if err == nil {
+		_, err = follow(c, func(c *Client) (kv.Result, error) {
+			return c.Execute(ctx, x.signed(c, c.Config().Cluster, kv.SingleUseLogin{}))
+		})
 	}
-	empty := err == nil
-	if !loggedIn && (empty || Unknown(err)) {
-		_, undo := c.Execute(context.WithoutCancel(ctx), kv.Access{Do: kv.Logout, User: user})
-		err = cmp.Or(err, undo)
-	}
-	return empty, err
+	return err == nil, except(err, kv.CodeLoginFailed)
 }
 
 // NewSecret makes what a keyspace is told of a user's new password. The empty password

@@ -3,8 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -24,61 +22,6 @@ const noRules = 1
 
 func needsUser(err error) bool {
 	return err != nil && except(err, kv.CodeNoUser, kv.CodeNotLoggedIn, kv.CodeDenied) == nil
-}
-
-// LoginTable is [Client.Login] for all shards of a table. The result acts for the user.
-func (c *Client) LoginTable(ctx context.Context, name, user, password string) (*Table, error) {
-	home, err := c.As("").tableHome(name)
-	if err != nil {
-		return nil, err
-	}
-	derive := keyOncePerSalt()
-	_, refused := home.login(ctx, user, password, derive)
-	t, err := openTable(ctx, name, home.As(user))
-	if errors.Is(err, ErrNoTable) {
-		return nil, err
-	} else if err != nil || except(refused, kv.CodeAccessDisabled, kv.CodeLoginFailed) != nil {
-		return nil, cmp.Or(refused, err)
-	}
-	// After an interrupted change the keyspaces differ, and finishing it needs these logins.
-	login := func(c *Client) error {
-		_, err := c.As("").login(ctx, user, password, derive)
-		if errors.Is(err, kv.CodeLoginFailed) || errors.Is(err, kv.CodeNoShard) {
-			if state, _ := deletionOf(c.Keyspace(string(c.conn.Name))).state(ctx); state >= shardLocked {
-				return refusedBy(kv.CodeAccessDisabled) // its deletion needs no login
-			}
-		}
-		return err
-	}
-	everywhere := shardWalk{table: uncachedTable(name, t.home, t.layout), mode: asKeyspace, leaf: login, pointer: func(c *Client, _ []error) error { return login(c) }}
-	errs := append(everywhere.all(), refused)
-	if !slices.Contains(errs, nil) {
-		return nil, cmp.Or(except(refused, kv.CodeAccessDisabled), errs[0])
-	}
-	for _, err := range errs {
-		if errors.Is(err, kv.CodeLoginFailed) {
-			return nil, tableError(kv.CodeLoginFailed, "log in with the other password too, if there is one, and repeat that change",
-				"only some shards of table %q accept the user and password, because a change of the user was interrupted", name)
-		} else if except(err, kv.CodeAccessDisabled) != nil {
-			return nil, err
-		}
-	}
-	return t, nil
-}
-
-// keyOncePerSalt returns keyOf for one user and password. The shards of a table have the same
-// salt, and deriving a key for each of a thousand would take half a minute.
-func keyOncePerSalt() keyDerivation {
-	var mu sync.Mutex
-	keys := map[[16]byte]ed25519.PrivateKey{}
-	return func(ctx context.Context, user, password string, salt [16]byte) (key ed25519.PrivateKey, err error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if keys[salt] == nil {
-			keys[salt], err = keyOf(ctx, user, password, salt)
-		}
-		return keys[salt], err
-	}
 }
 
 // changeAccess changes the home last. Until the change is complete, whoever has started it

@@ -76,12 +76,16 @@ func (b *bulkPut) sendTo(ctx context.Context, c *Client, puts []int) {
 	session := c.conn.Router.Bind(conn.Binding{Keyspace: string(c.conn.Name), Bulk: true})
 	mark, revision := session.Fresh.Mark(), int64(0)
 	explained := map[string]error{} // by refusal, because an explanation may take several reads
+	var again []int                 // need another secret
 	for at, out := range session.DoAll(ctx, calls) {
 		result, err := kv.Result{}, out.Err
 		if err == nil {
 			result, err = decodeAnswer(out.Result)
 		}
-		if _, _, err = replyOf[kv.PutReply](result, err); err == nil {
+		var other []byte
+		if other, err = c.withOtherSecret(ctx, calls[at].Op, err); other != nil {
+			again = append(again, sent[at])
+		} else if _, _, err = replyOf[kv.PutReply](result, err); err == nil {
 			revision = max(revision, result.Revision)
 		} else if !Unknown(err) {
 			refusal := err.Error()
@@ -94,5 +98,8 @@ func (b *bulkPut) sendTo(ctx context.Context, c *Client, puts []int) {
 	}
 	if revision > 0 {
 		session.Fresh.Agreed(mark, uint64(revision), false)
+	}
+	if len(again) > 0 {
+		b.sendTo(ctx, c.AsLogin(c.as.user, c.secretOf(c.as.user)), again)
 	}
 }

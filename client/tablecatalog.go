@@ -21,7 +21,7 @@ func (c *Client) tableHome(name string) (*Client, error) {
 	if bad != nil {
 		return nil, tableError(ErrTableArgument, bad.Next, "%s", bad.Cause)
 	}
-	return c.Keyspace(home).AsLogin(c.as.User, c.as.Salt), nil
+	return c.Keyspace(home).actingAs(c.as), nil
 }
 
 // Table opens a table of the client's keyspace, with one read. It acts for the client's

@@ -167,7 +167,7 @@ func (t *Table) finishCreation(ctx context.Context, want TableLayout, o TableOpt
 	if state, err := deletionOf(t.home).state(ctx); err != nil || state != shardOpen {
 		return cmp.Or(err, tableExists(t.name))
 	}
-	if _, err := first.Login(ctx, kv.Root, password); err != nil {
+	if _, err := first.asRoot(ctx, password); err != nil {
 		return cmp.Or(except(err, kv.CodeLoginFailed), tableExists(t.name))
 	}
 	secret, err := NewSecret(ctx, password)
@@ -294,10 +294,9 @@ func abandonCreation(ctx context.Context, home *Client, d descriptor, password s
 			}
 		}
 		if status.Enabled && password != "" {
-			if _, err := c.As("").Login(ctx, kv.Root, password); err != nil {
+			if c, err = c.asRoot(ctx, password); err != nil {
 				return except(err, kv.CodeLoginFailed)
 			}
-			c = c.As(kv.Root)
 		}
 		_, err = c.Execute(ctx, kv.Drop{})
 		if needsUser(err) {

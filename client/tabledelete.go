@@ -318,6 +318,5 @@ func (d shardDeletion) deleterKey() ed25519.PrivateKey {
 }
 
 func (d shardDeletion) loginAsDeleter(ctx context.Context) (*Client, error) {
-	_, err := credential{kv.Root, d.deleterKey()}.logIn(ctx, d.c.As(""))
-	return d.c.As(kv.Root), err
+	return credential{user: kv.Root, key: d.deleterKey()}.logInOnce(ctx, d.c)
 }

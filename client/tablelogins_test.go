@@ -20,7 +20,7 @@ func TestTableListsAndEndsTheLoginsOfEveryShard(t *testing.T) {
 		}
 	}
 	ctx := t.Context()
-	c := testcluster.Connect(t, testcluster.Start(t, testcluster.Genesis(1), node.Options{}).Options)
+	c := testcluster.Connect(t, testcluster.Start(t, testcluster.PreviousGenesis(1), node.Options{}).Options)
 	table, err := c.CreateTable(ctx, "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 4}})
 	must(kv.Result{}, err)
 	secret, err := client.NewSecret(ctx, "secret")
@@ -40,7 +40,7 @@ func TestTableListsAndEndsTheLoginsOfEveryShard(t *testing.T) {
 		must(shard.Execute(ctx, kv.Access{Do: kv.AccessEnable}))
 		_, err = shard.Login(ctx, kv.Root, "secret")
 		must(kv.Result{}, err)
-		must(shard.As(kv.Root).Execute(ctx, kv.Access{Do: kv.AccessDisable}))
+		must(shard.As(kv.Root).Execute(ctx, kv.Access{Do: kv.AccessDisable})) // which keeps the login at this protocol version
 		expect("after a login at route "+route, kv.Root)
 		must(table.Execute(ctx, kv.Access{Do: kv.LogoutAll, User: kv.Root}))
 		expect("after the logout")

@@ -127,7 +127,7 @@ func (s *shardProofs) check(table *shard.Table, keys kv.Interval) error {
 
 // tableReceipt adds the proof of the descriptor to the pages that r has read from a table.
 func (r *verifiedRead) tableReceipt(ctx context.Context, t *Table, op kv.Op) ([]byte, error) {
-	home, want := t.home.AsLogin(r.c.as.User, r.c.as.Salt).newVerifiedRead(kv.Machine{}, r.given), kv.Range{Interval: descriptorKey}
+	home, want := t.home.actingAs(r.c.as).newVerifiedRead(kv.Machine{}, r.given), kv.Range{Interval: descriptorKey}
 	home.paged = true
 	var d descriptor
 	err := pageReader(home.page).pages(ctx, want, 0, func(page kv.RangeReply, _ int64) error {
@@ -159,7 +159,7 @@ func (r *verifiedRead) provePointer(ctx context.Context) bool {
 	if !r.mayFallBack() {
 		o.AwaitCheckpoint = r.c.conn.Router.Timeout
 	}
-	pointer := r.c.Keyspace(string(r.c.conn.Name)).AsLogin(r.c.as.User, r.c.as.Salt)
+	pointer := r.c.Keyspace(string(r.c.conn.Name)).actingAs(r.c.as)
 	header := pointer.newVerifiedRead(kv.Machine{}, o)
 	header.paged = true
 	read, err := header.read(ctx, pointer.envelope(kv.GetShard{}).Encode())

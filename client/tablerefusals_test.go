@@ -103,7 +103,7 @@ func TestLoginToAHalfDeletedTable(t *testing.T) {
 		_, loggedIn = other.LoginTable(ctx, "t", kv.Root, "secret")
 		return nil
 	})
-	m.must(m.client(firstKey, unlimited).As(kv.Root).DeleteTable(ctx, "t"))
+	m.must(table.home.Keyspace("").As(kv.Root).DeleteTable(ctx, "t"))
 	m.expectDeleted(table)
 	m.must(loggedIn)
 }

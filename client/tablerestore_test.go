@@ -115,7 +115,7 @@ func undoneUpgrade(t *testing.T, splits int, password string) (table *Table, key
 	o.RootPassword, o.Fixed = password, true
 	table = m.create(o)
 	keys, backup := m.fill(table, 8, 1), m.backup()
-	table, err := m.client(firstKey, unlimited).As(kv.Root).UpgradeTable(t.Context(), "t")
+	table, err := table.home.Keyspace("").As(kv.Root).UpgradeTable(t.Context(), "t")
 	m.must(err)
 	m.splitAll(splits)
 	m.fill(table, len(keys), 1)

@@ -50,7 +50,7 @@ func (m *model) filledTableOf(fixed bool, rules ...kv.Access) *Table {
 // shardsOf returns the clients of a table's known shards.
 func shardsOf(t *Table) (shards []*Client) {
 	for _, name := range t.Keyspaces() {
-		shards = append(shards, t.home.Keyspace(name).AsLogin(t.home.as.User, t.home.as.Salt))
+		shards = append(shards, t.home.Keyspace(name).actingAs(t.home.as))
 	}
 	return shards
 }

@@ -19,15 +19,9 @@ func (c *Client) ShareLogin(ctx context.Context, token string) error {
 
 // LoginWithToken is [Client.Login] with a token of [Client.ShareLogin] in place
 // of the name and password.
-func (c *Client) LoginWithToken(ctx context.Context, token string) (user string, salt [16]byte, err error) {
-	reply, err := credential{key: tokenKey(token)}.logIn(ctx, c)
-	if err != nil {
-		return "", salt, err
-	}
-	if len(reply.Names) != 1 {
-		return "", salt, refusedBy(kv.CodeLoginFailed)
-	}
-	return reply.Names[0], reply.Salt, nil
+func (c *Client) LoginWithToken(ctx context.Context, token string) (user string, secret [16]byte, err error) {
+	granted, err := credential{key: tokenKey(token)}.logInAndRemember(ctx, c.As(""))
+	return granted.user, granted.salt, err
 }
 
 func tokenKey(token string) ed25519.PrivateKey {

@@ -18,7 +18,7 @@ const (
 // that it writes, in all keyspaces at once. Their delays then overlap instead of adding up.
 func (t *turns) barReaders(ctx context.Context, shares []*share) {
 	for _, s := range shares {
-		if s.c.as.User == "" { // without users, everybody who can lock may write
+		if s.c.as.user == "" { // without users, everybody who can lock may write
 			continue
 		}
 		op := kv.Queue{Ticket: t.number, Writes: t.request(s).Writes, Bar: true}

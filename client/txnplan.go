@@ -91,9 +91,9 @@ func (p *plan) shareOf(part int, key []byte) (*share, error) {
 	for _, s := range p.shares {
 		if s.keyspace() != string(c.conn.Name) {
 			continue
-		} else if s.c.as.User != c.as.User || s.c.as.Salt != c.as.Salt {
+		} else if !s.c.hasSameLogin(c) {
 			return nil, Refuse("use one login for all parts of a keyspace or table",
-				"the transaction acts for both user %q and user %q in %s", s.c.as.User, c.as.User, s.describe())
+				"the transaction acts for both user %q and user %q in %s", s.c.as.user, c.as.user, s.describe())
 		}
 		return s, nil
 	}

@@ -138,9 +138,17 @@ func (c *Client) ReadVerified(ctx context.Context, m machine.Reader, op []byte, 
 	r := c.newVerifiedRead(m, o)
 	read, err := r.read(ctx, op)
 	if err == nil && o.Receipt {
-		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis(), m, op, false)
+		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis(), m, withoutSecret(m, op), false)
 	}
 	return read.Result, r.report, err
+}
+
+// withoutSecret returns an operation as a receipt states it. A verifier checks no login, so it needs no secret.
+func withoutSecret(m machine.Reader, op []byte) []byte {
+	if _, store := m.(interface{ Inspect([]byte) (kv.Op, error) }); store { // or a machine that extends it
+		op, _ = withSecret(op, [16]byte{})
+	}
+	return op
 }
 
 // verifiedRead is one verified read, of one page or many.
@@ -184,8 +192,26 @@ func (r *verifiedRead) readInShard(ctx context.Context, op kv.Op, keys kv.Interv
 		if err != nil {
 			return proof.Read{}, err
 		}
-		return r.read(ctx, raw)
+		return r.readAsUser(ctx, raw)
 	})
+}
+
+// readAsUser is read for a page, which is repeated if another secret may do.
+func (r *verifiedRead) readAsUser(ctx context.Context, op []byte) (proof.Read, error) {
+	pages, report := r.pages, r.report
+	read, err := r.read(ctx, op)
+	refusal := err
+	if err == nil && len(read.Result) > 0 && kv.Code(read.Result[0]) == kv.CodeNotLoggedIn {
+		refusal = refusedBy(kv.CodeNotLoggedIn)
+	}
+	if op, _ = r.c.withOtherSecret(ctx, op, refusal); op == nil {
+		return read, err
+	}
+	r.pages, r.report = pages, report
+	if pages == 0 {
+		r.options = r.given
+	}
+	return r.read(ctx, op)
 }
 
 // moveTo prepares to read a page through c.

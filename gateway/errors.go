@@ -32,6 +32,7 @@ var refusals = map[kv.Code]error{
 	kv.CodeNoUser:          rpctypes.ErrGRPCUserEmpty,
 	kv.CodeNotLoggedIn:     rpctypes.ErrGRPCInvalidAuthToken, // the client gets another
 	kv.CodeDenied:          rpctypes.ErrGRPCPermissionDenied,
+	kv.CodeTooManyLogins:   rpctypes.ErrGRPCRequestTooManyRequests,
 	kv.CodeLoginFailed:     rpctypes.ErrGRPCAuthFailed,
 	kv.CodeAccessDisabled:  rpctypes.ErrGRPCAuthNotEnabled,
 	kv.CodeUserExists:      rpctypes.ErrGRPCUserAlreadyExist,

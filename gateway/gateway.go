@@ -135,7 +135,7 @@ func (p *process) newGateway(o Options, keyspace string) (*Gateway, error) {
 	if o.ProgressInterval = cmp.Or(o.ProgressInterval, progressEvery); o.ProgressInterval < MinProgressInterval {
 		return nil, errors.New("gateway: the progress interval is below 100 ms; use 0 for the default")
 	}
-	o.Client = o.Client.As("") // who calls says for whom
+	o.Client = o.Client.ControlPlane().WithLogins(nil).As("") // who calls says for whom, and its login stays in the gateway
 	cfg := o.Client.Config()
 	quorum := newQuorumMonitor()
 	g := &Gateway{o: o, members: members(o), users: newUsers(o, &quorum.terms, newTokenCache(p.table.budget, p.table.limitLog)), quorum: quorum,

@@ -55,6 +55,8 @@ func TestGatewayThatRequiresAuthenticationRefusesCallsWithoutIt(t *testing.T) {
 		t.Fatalf("an anonymous watcher gets %v, %v", r, err)
 	}
 
+	_, err = w.direct.Login(w.ctx, kv.Root, kv.Root)
+	must(t, err)
 	change(kv.Access{Do: kv.AccessDisable})
 	if _, err := anonymous.Recv(); !errors.Is(err, errAuthDisabled) {
 		t.Errorf("an open stream gets %v", err)

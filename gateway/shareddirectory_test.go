@@ -81,7 +81,7 @@ func TestGatewaysShareAClientDirectory(t *testing.T) {
 	if now := listFiles(t, shared); !slices.Equal(now, files) {
 		t.Errorf("nothing has changed in the cluster, but the directory's files were %v, and are %v", files, now)
 	}
-	cli.Expect(0, "config", "get", "config", "--user", kv.Root) // what they have written still opens, and has their login
+	cli.Expect(1, "not logged in", "get", "config", "--user", kv.Root) // what they have written still opens, and lacks their logins
 	var calls, logins int64
 	for _, s := range sidecars {
 		calls, logins = calls+s.calls.Load(), logins+s.logins.Load()

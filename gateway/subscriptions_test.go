@@ -41,10 +41,15 @@ type watched struct {
 }
 
 func startWatched(t *testing.T, o Options, beforeServe ...func(*Gateway)) *watched {
+	return startWatchedFrom(t, testcluster.Genesis(4), o, beforeServe...)
+}
+
+// startWatchedFrom takes a genesis of four nodes.
+func startWatchedFrom(t *testing.T, g *client.Genesis, o Options, beforeServe ...func(*Gateway)) *watched {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testenv.Patience())
 	t.Cleanup(cancel)
-	w := &watched{T: t, ctx: ctx, cluster: testcluster.Create(t, testcluster.Genesis(4))}
+	w := &watched{T: t, ctx: ctx, cluster: testcluster.Create(t, g)}
 	for id := range 4 {
 		w.nodes = append(w.nodes, testport.Address(t))
 		w.cluster.Start(id, node.Options{Metrics: w.nodes[id]})

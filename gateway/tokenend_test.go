@@ -33,6 +33,8 @@ func TestTokensEndWhenAuthenticationIsDisabledElsewhere(t *testing.T) {
 		return withToken
 	}
 	old := logIn()
+	_, err = w.direct.Login(w.ctx, kv.Root, kv.Root)
+	must(t, err)
 	for _, verb := range []kv.Verb{kv.AccessDisable, kv.AccessEnable} {
 		_, err := w.direct.As(kv.Root).Execute(w.ctx, kv.Access{Do: verb})
 		must(t, err)

@@ -25,9 +25,9 @@ const (
 	feedPatience = time.Second // with feeds that are behind
 )
 
-// users knows who calls. The cluster knows for whom this gateway may act, and others with the
-// same client key: a token only names the login to them. It is sealed, so that each takes a
-// young one that another gave out, as etcd's clients expect who know several.
+// users knows who calls. The gateway has one login for each user, and seals its secret into that user's
+// tokens. So each gateway with the same client key takes a young token that another gave out, as etcd's
+// clients expect who know several. That key can also seal a token, but the cluster refuses one without the secret.
 type users struct {
 	client   *client.Client
 	certAuth bool         // Options.ClientCertAuth
@@ -47,8 +47,8 @@ type feedKey struct {
 	shard string // the keyspace of a table's shard; empty for the gateway's own
 }
 
-// login is a user, and the salt of the password that was given: the cluster refuses it once
-// there is another or once authentication has been disabled.
+// login is a user, and what Client.Login has returned: the cluster refuses it once
+// there is another password or once authentication has been disabled.
 type login struct {
 	user string
 	salt [16]byte

@@ -13,8 +13,10 @@ import (
 // the user, hold the user's key, or have the delegate right.
 type As struct {
 	User string
-	Salt [16]byte // of the password that the user must still have, or from a SingleUseLogin; zero: whichever it is
-	Op            // any but an As
+	// Salt is the secret of the login (boundlogin.go). Before protocol version 9 it is the salt of the
+	// password that the user must still have, or one from a SingleUseLogin, or zero for whichever it is.
+	Salt [16]byte
+	Op   // any but an As
 }
 
 // Access is an operation on the access rules of a keyspace: users have roles, roles
@@ -68,18 +70,20 @@ const (
 	RoleRevoke // the one of Permission's interval
 
 	LoginSalt // tell the user's salt; from protocol 3 on, refuse a wrong Signature
-	Login     // with Signature of LoginStatement by the user's key; it can be replayed, unlike a SingleUseLogin
-	Logout
+	Login     // with Signature of LoginStatement by the user's key; it can be replayed, so protocol 9 refuses it
+	Logout    // from protocol 9 on, within an As that has the login's secret
 
 	LoginList // tell the users who have a login; it needs protocol 8
 	LogoutAll // end the user's logins at all clients; it needs protocol 8
+
+	LoginRenew // within an As: start the LoginLifetime of its login again; it needs protocol 9
 
 	verbs
 )
 
 // AccessReply answers Access.
 type AccessReply struct {
-	Enabled     bool         // of AccessStatus and AccessCheck
+	Enabled     bool         // of AccessStatus and AccessCheck; see also SingleUseLogin
 	Rules       int64        // likewise: grows with each change of the rules
 	Names       []string     // of UserGet, UserList, RoleList and LoginList, ascending
 	Permissions []Permission // of RoleGet, in ascending order of their intervals

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -25,13 +26,31 @@ type guarded struct {
 	logins   machine.LoginPolicy
 	cluster  [32]byte
 	seq      uint64
+
+	secrets map[string][16]byte // by user and client key; see as
+}
+
+// as wraps an operation. If logins have secrets, it logs the user in when it is first asked to.
+func (g *guarded) as(user string, op kv.Op) kv.As {
+	name := user + string(g.client[:])
+	if _, known := g.secrets[name]; !known && !g.delegate && protocol.Has(g.protocol, protocol.BoundLogins) {
+		if g.secrets == nil {
+			g.secrets = map[string][16]byte{}
+		}
+		g.secrets[name] = secretNumber(1<<20 + len(g.secrets))
+		g.logInWith(user, kv.SingleUseLogin{Hash: kv.HashLogin(g.secrets[name])}) // a refusal shows in the operation
+	}
+	if g.delegate {
+		return kv.As{User: user, Op: op}
+	}
+	return kv.As{User: user, Salt: g.secrets[name], Op: op}
 }
 
 // do has an operation done, for a user unless the name is empty.
 func (g *guarded) do(user string, op kv.Op) kv.Result {
 	g.Helper()
 	if user != "" {
-		op = kv.As{User: user, Op: op}
+		op = g.as(user, op)
 	}
 	writes := g.rows.writes
 	raw := kv.Machine{}.Execute(g.rows, machine.Call{Keyspace: []byte("k"), Principal: g.client, Time: g.now, Protocol: g.protocol, Delegate: g.delegate, Logins: g.logins,

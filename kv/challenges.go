@@ -59,16 +59,28 @@ func (l challengeList) issue(seq uint64) [challengeBytes]byte {
 	return [challengeBytes]byte(sum[:])
 }
 
+// challengePosition returns where some entries have a challenge, or -1.
+func challengePosition(entries []byte, challenge [challengeBytes]byte) int {
+	for at := 0; at < len(entries); at += challengeEntryBytes {
+		if [challengeBytes]byte(entries[at:]) == challenge {
+			return at
+		}
+	}
+	return -1
+}
+
+func (l challengeList) isOpen(challenge [challengeBytes]byte) bool {
+	return challengePosition(l.unexpired(), challenge) >= 0
+}
+
 // consume deletes a challenge, and reports whether it was open.
 func (l challengeList) consume(challenge [challengeBytes]byte) bool {
 	entries := l.unexpired()
-	for at := 0; at < len(entries); at += challengeEntryBytes {
-		if [challengeBytes]byte(entries[at:]) == challenge {
-			l.replace(slices.Delete(entries, at, at+challengeEntryBytes))
-			return true
-		}
+	at := challengePosition(entries, challenge)
+	if at >= 0 {
+		l.replace(slices.Delete(entries, at, at+challengeEntryBytes))
 	}
-	return false
+	return at >= 0
 }
 
 func (l challengeList) replace(entries []byte) {

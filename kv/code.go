@@ -61,7 +61,9 @@ const (
 	CodeNoRight   Code = 45 // the operators have not granted it to the client key; the Reply is a MissingRight
 	CodePermanent Code = 46 // it would erase or hide what a permanent keyspace keeps
 
-	codes = 47
+	CodeTooManyLogins Code = 47 // see MaxLogins
+
+	codes = 48
 )
 
 // texts are for people; gateways that imitate etcd have texts of their own.
@@ -117,6 +119,8 @@ var texts = [codes]string{
 
 	CodeNoRight:   "kv: the client key has not been granted the right to do this",
 	CodePermanent: "kv: the keyspace is permanent, so it keeps its history and its tables, and no lease ends a key that had none",
+
+	CodeTooManyLogins: "kv: the user has 8,192 logins with this client key",
 }
 
 // Error is the code's text in English.

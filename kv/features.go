@@ -37,6 +37,7 @@ var opFeatures = [256]protocol.Feature{
 
 	opLoginChallenge: protocol.SingleUseLogins,
 	opSingleUseLogin: protocol.SingleUseLogins,
+	opBoundLogin:     protocol.BoundLogins,
 }
 
 // requireFeature makes the operation malformed if the call's version lacks the feature of a code in it.

@@ -23,6 +23,7 @@ func TestOperationsAreMalformedBeforeTheirVersion(t *testing.T) {
 	}
 	added[protocol.V4] = append(added[protocol.V4], kv.Range{Interval: key, NoCount: true}, kv.Txn{Else: []kv.Op{kv.Range{Interval: key, NoCount: true}}})
 	added[protocol.V9] = append(added[protocol.V9], writerOps()...)
+	added[protocol.V9] = append(added[protocol.V9], kv.SingleUseLogin{Hash: hashNumber(1), Previous: hashNumber(2)}, renewal)
 	var m kv.Machine
 	var listed [256]bool
 	for since, ops := range added {

@@ -20,18 +20,24 @@ func isLogin(op Op) bool {
 	case ShareLogin, TokenLogin, LoginChallenge, SingleUseLogin:
 		return true
 	case Access:
-		return op.Do == Login || op.Do == Logout
+		return op.Do == Login || op.Do == Logout || op.Do == LoginRenew
 	}
 	return false
 }
 
-// runLoginOp runs the login operations other than those of Access. They do their own access checks.
+// runLoginOp runs the login operations, apart from the verbs of Access that need no secret. They do their own access checks.
 func (s *store) runLoginOp(op Op) (reply Reply, code Code, ok bool) {
 	as, wrapped := op.(As)
 	if wrapped {
 		op = as.Op
 	}
-	switch _, isAccess := op.(Access); {
+	switch access, isAccess := op.(Access); {
+	case access.Do == LoginRenew:
+		reply, code = s.renewLogin(as)
+		return reply, code, true
+	case access.Do == Logout && s.bindsLogins():
+		reply, code = s.logOutBound(as, access.User)
+		return reply, code, true
 	case isAccess || !isLogin(op):
 		return nil, CodeOK, false
 	case !protocol.Has(s.protocol, protocol.SharedLogins):
@@ -62,6 +68,7 @@ func (Machine) EndLogins(rows machine.Rows) {
 		switch name := len(row) - 2 - keyBytes; {
 		case name < 0:
 		case row[0] == tagLogin && name == int(row[1]) && (len(value) == 0 || len(value) == loginTermBytes),
+			isBoundLogin(row, value),
 			row[0] == tagRules && row[1] == rulesLoginExpiry && name == 8,
 			row[0] == tagRules && row[1] == rulesChallenges && name == 0,
 			row[0] == tagRules && (row[1] == rulesToken && name == 0 || row[1] == rulesTokenExpiry && name == 8):

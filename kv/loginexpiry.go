@@ -30,7 +30,7 @@ type loginTerm struct {
 }
 
 func decodeLoginTerm(value []byte) loginTerm {
-	if len(value) != loginTermBytes {
+	if len(value) != loginTermBytes && len(value) != boundLoginBytes {
 		return loginTerm{}
 	}
 	r := wire.NewReader(value)
@@ -64,9 +64,10 @@ type loginTable struct {
 	rows   machine.Rows
 	policy machine.LoginPolicy
 	now    int64 // the lease clock; 0 in an unordered read
+	bound  bool  // all logins have a secret and an end
 }
 
-func (s *store) logins() loginTable { return loginTable{s.rows, s.loginPolicy, s.now} }
+func (s *store) logins() loginTable { return loginTable{s.rows, s.loginPolicy, s.now, s.bindsLogins()} }
 
 // newTerm is that of a login with a password.
 func (l loginTable) newTerm() loginTerm {
@@ -100,7 +101,7 @@ func (l loginTable) noneOf(user string) bool {
 // previous is find before a write. Reads count towards a batch's cost, which is frozen for
 // the protocol versions that have only generation 0.
 func (l loginTable) previous(login []byte) (t loginTerm, valid bool) {
-	if l.policy.Generation == 0 {
+	if l.policy.Generation == 0 && !l.bound {
 		return loginTerm{}, false
 	}
 	return l.find(login)

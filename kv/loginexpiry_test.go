@@ -16,10 +16,15 @@ type newestRows struct{ *memRows }
 
 func (newestRows) Protocol() int { return protocol.Newest }
 
-// newExpiring has no leases, and the reader's login ends at 11,000.
+// unboundRows are of the last protocol version whose logins have no secret.
+type unboundRows struct{ *memRows }
+
+func (unboundRows) Protocol() int { return protocol.V8 }
+
+// newExpiring has logins without secrets, and no leases, and the reader's login ends at 11,000.
 func newExpiring(t *testing.T) *guarded {
 	g := newGuarded(t)
-	g.protocol = protocol.Newest
+	g.protocol = protocol.V8
 	g.must("root", kv.Revoke{ID: 7}, kv.Revoke{ID: 8})
 	g.must("", shareLogin("reader", "old"))
 	g.logins = machine.LoginPolicy{TTLMillis: 10_000, Generation: 1}
@@ -39,14 +44,14 @@ func (g *guarded) renew(user string) {
 
 func (g *guarded) wantDue(want int64) {
 	g.Helper()
-	if due := (kv.Machine{}).Due(newestRows{g.rows}); due != want {
+	if due := (kv.Machine{}).Due(unboundRows{g.rows}); due != want {
 		g.Fatalf("the keyspace is due at %d, want %d", due, want)
 	}
 }
 
 func (g *guarded) readAfterExpire(want kv.Code) {
 	g.Helper()
-	kv.Machine{}.Expire(newestRows{g.rows}, g.now)
+	kv.Machine{}.Expire(unboundRows{g.rows}, g.now)
 	raw, _, _ := kv.Machine{}.Read(g.rows, machine.Call{Principal: g.client, Protocol: g.protocol, Logins: g.logins, Op: readerGet.Encode()})
 	if r, err := kv.DecodeResult(raw); err != nil || r.Code != want {
 		g.Fatalf("at %d, an unordered read gets %v, %v; want %v", g.now, r.Code, err, want)

@@ -38,6 +38,7 @@ const (
 
 	opLoginChallenge = 42
 	opSingleUseLogin = 43
+	opBoundLogin     = 44 // a SingleUseLogin with a hash
 
 	opKeyChanges = 34
 	opLeaseKeys  = 35

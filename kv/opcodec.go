@@ -360,8 +360,8 @@ func (d *decoder) opOf(code uint8) Op {
 		return d.tokenLogin()
 	case opLoginChallenge:
 		return LoginChallenge{}
-	case opSingleUseLogin:
-		return d.singleUseLogin()
+	case opSingleUseLogin, opBoundLogin:
+		return d.singleUseLogin(code == opBoundLogin)
 	case opAccess:
 		return d.access()
 	default:

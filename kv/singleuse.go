@@ -24,14 +24,19 @@ import (
 type LoginChallenge struct{}
 
 // SingleUseLogin logs the client in with a password or a token. The AccessReply has the user's name,
-// and the Salt for an As that is to last until the password changes or authentication is disabled.
+// and, before protocol version 9, the Salt for an As that is to last until the password changes or authentication is disabled.
 // It needs protocol version 5.
 type SingleUseLogin struct {
 	User  string         // whose key signs; empty with a Token
 	Token auth.PublicKey // a key of ShareLogin, which then signs; zero with a User
 	// Challenge is that of a LoginChallenge. If it is zero, the operation is a read that only
-	// tests the signature, and its reply is empty.
+	// tests the signature. Its reply is empty, unless it says with Enabled that the login needs a Hash.
 	Challenge [16]byte
+	// Hash is that of the new login's secret. Protocol version 9 requires it, and earlier ones refuse it.
+	Hash LoginHash
+	// Previous may be that of an earlier login of the user and the client key. If that has not ended, it is
+	// extended instead, and the reply says so with Enabled. So a login that has ended never works again.
+	Previous  LoginHash
 	Signature [auth.SignatureSize]byte // of Statement
 }
 
@@ -43,7 +48,17 @@ func (op SingleUseLogin) Statement(cluster wire.Digest, keyspace []byte, client 
 	w.Raw(op.Challenge[:])
 	w.Bytes(keyspace)
 	w.Bytes([]byte(op.User))
+	op.encodeHashes(&w)
 	return w.B
+}
+
+func (op SingleUseLogin) isBound() bool { return op.Hash != LoginHash{} }
+
+func (op SingleUseLogin) encodeHashes(w *wire.Writer) {
+	if op.isBound() {
+		w.Raw(op.Hash[:])
+		w.Raw(op.Previous[:])
+	}
 }
 
 func (op SingleUseLogin) onlyTests() bool { return op.Challenge == [16]byte{} }
@@ -54,6 +69,9 @@ func (s *store) singleUseLogin(op SingleUseLogin) (Reply, Code) {
 	u, key, term, ok := s.credential(op)
 	if !ok || !(auth.Ed25519{}).Verify(key, op.Statement(s.cluster, s.keyspace, s.client), op.Signature[:]) {
 		return nil, CodeLoginFailed
+	}
+	if s.bindsLogins() {
+		return s.logInBound(u, op, term)
 	}
 	if op.onlyTests() {
 		return AccessReply{}, CodeOK
@@ -86,19 +104,29 @@ func (op SingleUseLogin) Encode() []byte { return encoded(op) }
 func (LoginChallenge) encode(w *wire.Writer) { w.U8(opLoginChallenge) }
 
 func (op SingleUseLogin) encode(w *wire.Writer) {
-	w.U8(opSingleUseLogin)
+	if op.isBound() {
+		w.U8(opBoundLogin)
+	} else {
+		w.U8(opSingleUseLogin)
+	}
 	w.Bytes([]byte(op.User))
 	w.Raw(op.Token[:])
 	w.Raw(op.Challenge[:])
 	w.Raw(op.Signature[:])
+	op.encodeHashes(w)
 }
 
-func (d *decoder) singleUseLogin() SingleUseLogin {
+func (d *decoder) singleUseLogin(bound bool) SingleUseLogin {
 	op := SingleUseLogin{User: d.name()}
 	copy(op.Token[:], d.Raw(len(op.Token)))
 	copy(op.Challenge[:], d.Raw(len(op.Challenge)))
 	copy(op.Signature[:], d.Raw(len(op.Signature)))
-	if op.usesToken() && op.User != "" {
+	if bound {
+		copy(op.Hash[:], d.Raw(len(op.Hash)))
+		copy(op.Previous[:], d.Raw(len(op.Previous)))
+	}
+	namesBoth := op.usesToken() && op.User != ""
+	if namesBoth || bound != op.isBound() {
 		d.Fail()
 	}
 	return op

@@ -141,13 +141,13 @@ func TestLoginsOfTheLegacyFormCanBeTurnedOff(t *testing.T) {
 
 func TestLoginTokensEndWhenAuthenticationIsDisabled(t *testing.T) {
 	g := newGuarded(t)
-	g.protocol = protocol.Newest
+	g.protocol = protocol.V8
 	logIn := func(signer string) kv.Op {
 		return kv.As{User: "reader", Salt: g.saltOf(g.answer(signer, g.challenge())), Op: readerGet.Op}
 	}
 	for token, disable := range map[string]func(){
 		"disabled": func() { g.must("root", kv.Access{Do: kv.AccessDisable}) },
-		"reset":    func() { kv.Machine{}.ResetAccess(newestRows{g.rows}) },
+		"reset":    func() { kv.Machine{}.ResetAccess(unboundRows{g.rows}) },
 	} {
 		g.must("", shareLogin("reader", token))
 		withPassword, withToken := logIn("reader"), logIn(token)

@@ -74,9 +74,11 @@ type store struct {
 	rights   *rights        // of the user for whom it asks; nil: all
 
 	loginPolicy machine.LoginPolicy
-	loggedIn    bool     // the login was checked when a subscription opened, and may have expired since
-	cluster     [32]byte // which a SingleUseLogin must name
-	seq         uint64   // of the slot; 0 in an unordered read
+	login       LoginHash  // that the operation names, if it needs one; see speaksFor
+	period      authPeriod // in which that login was checked
+	loggedIn    bool       // the login was checked when a subscription opened, and may have expired since
+	cluster     [32]byte   // which a SingleUseLogin must name
+	seq         uint64     // of the slot; 0 in an unordered read
 
 	permanent bool // see machine.Call.Permanent
 

@@ -47,7 +47,8 @@ func (changeSource) Authorize(rows machine.Rows, call machine.Call, ranges []cha
 		g.Spans = changes.Intersect(g.Spans, readable)
 	}
 	if s.enabled {
-		g.Terms = changes.Terms{User: s.userName, Delegate: s.delegate, Generation: s.loginPolicy.Generation}
+		g.Terms = changes.Terms{User: s.userName, Delegate: s.delegate, Generation: s.loginPolicy.Generation,
+			Login: s.login, Period: uint64(s.period)}
 	}
 	return g, Result{Reply: ChangesReply{Next: op.From}}.Encode(), true
 }
@@ -229,7 +230,7 @@ func (s *store) observeDeferredDelete(p *pendingDelete) {
 	}
 }
 
-// observeLogout ends the subscriptions of a user at a client key, or at all keys if client is nil.
+// observeLogout ends subscriptions: see changes.Observer.
 func (s *store) observeLogout(user string, client []byte) {
 	if o := changes.ObserverOf(s.rows); o != nil {
 		o.LoggedOut(user, client)

@@ -15,7 +15,7 @@ import (
 type ShareLogin struct{ Key auth.PublicKey }
 
 // TokenLogin logs the client in with a key of ShareLogin. The AccessReply has the
-// user's name and salt. It needs protocol 2, and can be replayed, unlike a SingleUseLogin.
+// user's name and salt. It needs protocol 2. It can be replayed, so protocol 9 refuses it.
 type TokenLogin struct {
 	Key       auth.PublicKey
 	Signature [auth.SignatureSize]byte // of LoginStatement with an empty user name
@@ -56,12 +56,34 @@ func (s *store) shareLogin(as As, key auth.PublicKey) (Reply, Code) {
 	s.sweepTokens()
 	var w wire.Writer
 	w.I64(s.now + tokenMillis)
-	s.authPeriod().tokenSecret(u.Secret).encode(&w)
+	s.tokenSecret(u).encode(&w)
 	w.Bytes([]byte(u.name))
-	w.Raw(s.logins().sharedTerm(u.name, s.client).encode())
+	w.Raw(s.sharedTerm(u).encode())
 	s.rows.Set(tokenKey(key[:]), w.B)
 	s.rows.Set(tokenExpiryKey(s.now+tokenMillis, key[:]), nil)
 	return AccessReply{}, CodeOK
+}
+
+// sharedTerm is that of a login with a token of the user, for whom the client has just spoken.
+func (s *store) sharedTerm(u user) loginTerm {
+	if !s.bindsLogins() {
+		return s.logins().sharedTerm(u.name, s.client)
+	}
+	if x, valid := s.loginsOf(u.name).find(s.login); valid {
+		return x.fullTerm()
+	}
+	return s.logins().newTerm() // the client has the user's own key
+}
+
+// tokenSecret returns what the row of a token records of its user's secret. Before protocol version 9,
+// a copy of a client key could make tokens, so those must not match afterwards.
+func (s *store) tokenSecret(u user) Secret {
+	x := s.authPeriod().tokenSecret(u.Secret)
+	if s.bindsLogins() {
+		hash := HashLogin(x.Salt)
+		x.Salt = [16]byte(hash[:])
+	}
+	return x
 }
 
 func (s *store) sweepTokens() {
@@ -92,7 +114,7 @@ func (s *store) findToken(key auth.PublicKey) (u user, term loginTerm, ok bool) 
 	}
 	machine.Pay(s.rows, loginRows)
 	u, ok = readUser(s.rows, name)
-	if !ok || end <= s.now || s.authPeriod().tokenSecret(u.Secret) != secret || !s.logins().valid(term) {
+	if !ok || end <= s.now || s.tokenSecret(u) != secret || !s.logins().valid(term) {
 		return u, term, false
 	}
 	return u, term, true
@@ -103,7 +125,7 @@ func (s *store) tokenLogin(op TokenLogin) (Reply, Code) {
 	if !ok || !(auth.Ed25519{}).Verify(op.Key, LoginStatement(s.keyspace, s.client, ""), op.Signature[:]) {
 		return nil, CodeLoginFailed
 	}
-	if s.loginPolicy.SingleUseOnly {
+	if s.refusesLegacyLogins() {
 		return nil, CodeDenied
 	}
 	s.logins().add(loginKey(u.name, s.client[:]), term)

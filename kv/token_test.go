@@ -52,7 +52,7 @@ func TestSharedLogin(t *testing.T) {
 
 func TestEndLoginsEndsTokensToo(t *testing.T) {
 	g := newGuarded(t)
-	g.protocol = protocol.Newest
+	g.protocol = protocol.V8
 	g.want(kv.CodeOK, shareLogin("reader", "one"))
 	kv.Machine{}.EndLogins(g.rows)
 	g.want(kv.CodeLoginFailed, tokenLogin("one", g.client))

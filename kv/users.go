@@ -110,6 +110,13 @@ func (s *store) writeRole(name string, list []Permission) bool {
 // speaksFor reports whether who asks may act for a user. A client may serve several who
 // know passwords of the user: a login with the present one says nothing for the others.
 func (s *store) speaksFor(u user, salt [16]byte) bool {
+	if s.bindsLogins() {
+		logins := s.loginsOf(u.name)
+		s.login, s.period = HashLogin(salt), logins.period
+		_, ok := logins.find(s.login)
+		ownKey := s.client == u.Key && s.acceptsSalt(u, salt)
+		return ok || s.loggedIn || ownKey
+	}
 	if !s.acceptsSalt(u, salt) {
 		return false
 	}
@@ -117,7 +124,7 @@ func (s *store) speaksFor(u user, salt [16]byte) bool {
 	return ok || s.client == u.Key || s.loggedIn
 }
 
-// logoutAll ends all logins of a user: one a client at most.
+// logoutAll ends all logins of a user.
 func (s *store) logoutAll(user string) {
 	s.observeLogout(user, nil)
 	var logins [][]byte
@@ -157,6 +164,9 @@ func (s *store) access(op Access) (Reply, Code) {
 	case RoleList:
 		return AccessReply{Names: s.names(rulesRole)}, CodeOK
 	case LoginList:
+		if s.bindsLogins() {
+			return AccessReply{Names: slices.DeleteFunc(s.names(rulesUser), s.loginsOf("").noneOf)}, CodeOK
+		}
 		return AccessReply{Names: slices.DeleteFunc(s.names(rulesUser), s.logins().noneOf)}, CodeOK
 	case UserAdd:
 		return AccessReply{}, s.add(op)
@@ -223,7 +233,7 @@ func (s *store) user(op Access) (Reply, Code) {
 		if !s.signedLogin(u, op) {
 			return nil, CodeLoginFailed
 		}
-		if s.loginPolicy.SingleUseOnly {
+		if s.refusesLegacyLogins() {
 			return nil, CodeDenied
 		}
 		s.logins().add(loginKey(u.name, s.client[:]), s.logins().newTerm())
@@ -240,6 +250,8 @@ func (s *store) user(op Access) (Reply, Code) {
 	}
 	return AccessReply{}, s.alter(u, op)
 }
+
+func (s *store) refusesLegacyLogins() bool { return s.loginPolicy.SingleUseOnly || s.bindsLogins() }
 
 // signedLogin reports whether the user's key has signed a login for this client.
 func (s *store) signedLogin(u user, op Access) bool {
@@ -432,6 +444,9 @@ func (d *decoder) access() Access {
 	do := Verb(d.enum(uint8(verbs - 1)))
 	if do > Logout {
 		d.require(protocol.Logouts)
+	}
+	if do == LoginRenew {
+		d.require(protocol.BoundLogins)
 	}
 	op := Access{Do: do, User: d.name(), Role: d.name(), Permission: d.permission(), Secret: d.secret()}
 	copy(op.Signature[:], d.Raw(len(op.Signature)))

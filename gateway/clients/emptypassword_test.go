@@ -60,6 +60,7 @@ func TestEmptyPassword(t *testing.T) {
 	wantError(t, err, "hashedPassword is not supported")
 	_, err = rules.UserChangePassword(asRoot, &pb.AuthUserChangePasswordRequest{Name: "root"})
 	wantError(t, err, "lock out")
+	tagma.expect(t, "root\n", 0, "Logged in", "user", "login", "root")
 	tagma.expect(t, "\n", 2, "the password is empty", "user", "passwd", "writer", "--user", "root")
 	tagma.expect(t, strings.Repeat("x", 5000), 2, "longer than", "user", "passwd", "writer", "--user", "root")
 

@@ -48,12 +48,14 @@ func (a *app) authCmd() *cobra.Command {
 	return cmd
 }
 
-const loginHelp = `Login reads the user's password, and logs this directory's client key in. Other commands
-then take --user NAME, and need no password.
+const loginHelp = `Login reads the user's password, and saves the secret of a login in a private file under
+~/.local/state/tagma/logins, or under XDG_STATE_HOME if that is set. Your other commands with
+the same client directory then take --user NAME, and need no password. A copy of the
+directory is not logged in.
 
-Anyone who can read the client directory can act for the user until you run tagma user
-logout, the password changes, or the login expires under the setting login-ttl.
-The command tagma auth disable ends it too.`
+The login lasts until you run tagma user logout, the password changes, the setting login-ttl
+ends it, or no command has renewed it for a week. Commands renew it at least daily while
+you use it. The command tagma auth disable ends it too.`
 
 func (a *app) userCmd() *cobra.Command {
 	cmd := groupCmd("user", "Manage a keyspace's users, and log in")
@@ -83,7 +85,7 @@ func (a *app) userCmd() *cobra.Command {
 		}
 		return a.ask(cmd, c, kv.Access{Do: kv.UserKey, User: args[0], Secret: secret}, "Password updated")
 	})
-	login := a.leaf("login NAME", "Log this client directory in as a user; then pass --user to other commands", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
+	login := a.leaf("login NAME", "Log in as a user; then pass --user to other commands", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
 		password, err := a.password(cmd.Context(), fmt.Sprintf("Password of %s: ", args[0]))
 		if err != nil {
 			return err
@@ -119,8 +121,15 @@ func (a *app) userCmd() *cobra.Command {
 		a.leaf("revoke-role NAME ROLE", "Revoke a role from a user", "ann clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.UserRevoke, User: args[0], Role: args[1]}, "Role %s is revoked from user %s", args[1], args[0])
 		}),
-		a.leaf("logout NAME", "Log this client directory out", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
-			return a.ask(cmd, c, kv.Access{Do: kv.Logout, User: args[0]}, "Logged out")
+		a.leaf("logout NAME", "End your login as a user, and delete its secret", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
+			_, revision, err := replied[kv.AccessReply](a.access(cmd.Context(), c, kv.Access{Do: kv.Logout, User: args[0]}))
+			if err == nil {
+				err = c.ControlPlane().ForgetLogin(string(a.table), args[0])
+			}
+			if err != nil {
+				return err
+			}
+			return a.tell(&jsonDone{a.header(c, revision)}, "Logged out")
 		}))
 	return cmd
 }

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -26,9 +28,13 @@ func (a *app) authDisableCmd() *cobra.Command {
 	return cmd
 }
 
-// disableAuth ends the logins, which would work again after the next `auth enable`. It lists them after
-// it has disabled authentication, because nobody can log in from then on.
+// disableAuth lists the logins first, because disabling ends them. It then ends those that the previous
+// protocol has kept, which would work again after the next `auth enable`.
 func (a *app) disableAuth(ctx context.Context, c *client.Client) error {
+	ended, err := a.loggedIn(ctx, c)
+	if _, refused := errors.AsType[kv.Code](err); err != nil && !refused { // a refusal comes again below, unless only some shards made it
+		return err
+	}
 	_, revision, err := replied[kv.AccessReply](a.access(ctx, c, kv.Access{Do: kv.AccessDisable}))
 	if err != nil {
 		return err
@@ -40,6 +46,7 @@ func (a *app) disableAuth(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return fmt.Errorf("authentication is disabled, but logins may remain, so repeat the command: %w", err)
 	}
+	users = slices.Compact(slices.Sorted(slices.Values(append(users, ended...))))
 	return a.tell(&jsonDisabled{jsonDone: jsonDone{a.header(c, revision)}, LoggedOut: users}, "Authentication Disabled")
 }
 

@@ -31,12 +31,12 @@ func noteImportedAuth(bar *progress, r *etcdmigrate.AuthReport) {
 		bar.note("The keyspace keeps its own users and roles, so those of the source are not imported.")
 		return
 	case r.Enabled:
-		bar.note("%d users and %d roles imported. Authentication is enabled, and this client key is logged in as root: pass --user root.", r.Users, r.Roles)
+		bar.note("%d users and %d roles imported. Authentication is enabled, and you are logged in as root: pass --user root.", r.Users, r.Roles)
 	default:
 		bar.note("%d users and %d roles imported. Authentication is disabled, as in the source.", r.Users, r.Roles)
 	}
 	if len(r.NeedPassword) > 0 {
-		bar.note("These users need a password: %q. Run `tagma user passwd NAME --user root` in this keyspace for each. Change root's last, after the import, because that ends its login.", r.NeedPassword)
+		bar.note("These users need a password: %q. Run `tagma user passwd NAME --user root` in this keyspace for each. Change root's last, after the import and within a week, because that ends your login.", r.NeedPassword)
 	}
 	if len(r.NoPassword) > 0 {
 		bar.note("These users have no password and need a gateway with --client-cert-auth: %q.", r.NoPassword)

@@ -313,7 +313,9 @@ func (x *faultTrial) describeKeyspace(k control.KeyspaceUsage) (text string) {
 		}
 	}
 	if x.logsIn {
-		_, err := x.cluster.client.Keyspace(k.Name).Execute(x.t.Context(), kv.As{User: "root", Op: kv.Range{Interval: all}})
+		commands, err := x.cluster.client.Keyspace(k.Name).ControlPlane().WithSavedLogins(x.cluster.Dir)
+		x.must(err)
+		_, err = commands.As("root").Execute(x.t.Context(), kv.Range{Interval: all})
 		text += fmt.Sprintln("as root:", err)
 	} else if !x.holds && !x.locks {
 		text += fmt.Sprintln(k.Bytes, "bytes")

@@ -75,7 +75,7 @@ func (a *app) configLsCmd() *cobra.Command {
 		func(_ context.Context, v clusterView, _ []string) error {
 			var text listing
 			text.line("NAME\tVALUE\tMEANING")
-			values := map[string]string{}
+			values := map[string]string{directory.LegacyLoginsName: "off"} // scripts may read it, although it is no setting any more
 			settings := append(v.Policy.List(), v.Policy.LoginSettings()...)
 			settings = append(settings, v.Removals.Setting())
 			for _, q := range v.Policy.Quotas {

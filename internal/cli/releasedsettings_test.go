@@ -25,7 +25,7 @@ import (
 var sampleSettings = strings.Fields("0 1 10 200 1000 10% on off east 100ms 2s 10m 1h 168h 4KiB 256KiB 1MiB 64MiB 8GiB 1TiB")
 
 func TestReleasedClusterSettings(t *testing.T) {
-	defaults, names := directory.FirstPolicy(protocol.Newest), []string{directory.QuotaSetting + "queue", directory.QuotaSetting + "default/tables/orders/*"}
+	defaults, names := directory.FirstPolicy(protocol.Newest), []string{directory.QuotaSetting + "queue", directory.QuotaSetting + "default/tables/orders/*", directory.LegacyLoginsName}
 	for _, s := range append(defaults.List(), defaults.LoginSettings()...) {
 		names = append(names, s.Name)
 	}

@@ -25,9 +25,9 @@ the target has data. The target serves until all rows have arrived, and pauses f
 switch; then its revision has jumped, and its watchers get an error. If the upload is
 interrupted, run the command again within 10 minutes, or the restore cancels itself.
 
-The target keeps its present users, roles and logins, and a copy made with --as gets the
+The target keeps its present users and roles, and a copy made with --as gets the
 users and roles of its original. Those of the backup return only with --restore-access, or
-if neither exists. Without --yes, the command then names them. No login is restored.`
+if neither exists. Without --yes, the command then names them. All logins there end.`
 
 // keyspaceRestoreFlags registers the flags that only the restore of a keyspace or table has.
 func keyspaceRestoreFlags(cmd *cobra.Command, r *node.KeyspaceRestore) {

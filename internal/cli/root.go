@@ -326,6 +326,10 @@ func (a *app) open() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c, err = c.ControlPlane().WithSavedLogins(a.dir); err != nil {
+		c.Close()
+		return nil, err
+	}
 	return c.As(a.user), nil
 }
 

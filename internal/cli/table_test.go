@@ -298,7 +298,7 @@ func (c tableCluster) checkAccess() {
 	for _, command := range []string{"put z 1 --table p", "table delete p --yes", "del descriptor --keyspace default/tables/p/"} {
 		c.expect("", command+" --user ann", exitFailed, kv.CodeDenied.Error())
 	}
-	table, err := c.client.As("ann").Table(c.t.Context(), "p")
+	table, err := c.client.LoginTable(c.t.Context(), "p", "ann", "password")
 	c.must(err)
 	for _, shard := range table.Keyspaces() {
 		c.expect("", "get a --keyspace "+shard, exitFailed, kv.CodeNoUser.Error())

@@ -56,6 +56,16 @@ func (s *Keyspace) Grants() machine.Grants {
 	return policy.Client(s.Router.Signer.Public()).GrantsIn(s.Name)
 }
 
+// MayDelegate reports whether the newest known policy lets the client key act for users without a login.
+func (r *Router) MayDelegate() bool {
+	policy := r.policy.Load()
+	if policy == nil {
+		return false
+	}
+	x := policy.Client(r.Signer.Public())
+	return x != nil && x.Has(directory.Delegate)
+}
+
 // unwelcome returns an error if f+1 members have refused the key's connections for so
 // long, or all nodes that can be reached.
 func (l *loop) unwelcome(atLeast time.Duration) *Error {

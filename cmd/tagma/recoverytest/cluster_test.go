@@ -37,6 +37,7 @@ func TestMain(m *testing.M) {
 
 // cluster is a working directory, in which the cluster "old" is created, and its running nodes.
 type cluster struct {
+	login [16]byte // the secret from logIn
 	*testing.T
 	nodes *testcluster.Cluster
 	cli   testcluster.CLI

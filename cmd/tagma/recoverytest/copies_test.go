@@ -5,6 +5,7 @@ package recoverytest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -103,6 +104,12 @@ func (s protectedShop) asRoot(keyspace, table string) dataset {
 	return d
 }
 
+// logInCommands lets the commands act for root.
+func (s protectedShop) logInCommands(keyspace, table string) {
+	s.Helper()
+	s.cli.Stdin(kv.Root + "\n").Output(strings.Fields("user login root" + placeFlags(keyspace, table))...)
+}
+
 // requireReads compares who can read which key with a list of USER:KEY. The empty user has not logged in.
 func (s protectedShop) requireReads(want, keyspace, table string) {
 	s.Helper()
@@ -179,11 +186,16 @@ func TestNoCopyLetsAnybodyReadMore(t *testing.T) {
 
 // copySnapshots requires users who are locked, and who have their former rights once they get a password.
 func (s protectedShop) copySnapshots() {
-	s.asRoot("shop", "")
+	s.logInCommands("shop", "")
 	s.tagma("snapshot save shop.db --keyspace shop --user root")
 	for keyspace, command := range map[string]string{"restored": "restore", "imported": "import etcd --snapshot"} {
 		s.tagma(command + " shop.db --keyspace " + keyspace)
 		s.requireReads(nobody, keyspace, "")
+		copied := s.owner.Keyspace(keyspace)
+		interim := copied.Secret("import")
+		if _, err := copied.Login(s.Context(), kv.Root, fmt.Sprintf("%x", interim)); !errors.Is(err, kv.CodeLoginFailed) {
+			s.Errorf("a copy of the importing key logs in to %q as root: %v", keyspace, err)
+		}
 		for _, user := range []string{"bob", "eve", kv.Root} {
 			s.cli.Stdin(user+"\n").Expect(0, "", "user", "passwd", user, "--user", kv.Root, "--keyspace", keyspace)
 		}
@@ -203,8 +215,8 @@ func (s protectedShop) dumpAndLoad() {
 	_, err := vault.CreateTable(s.Context(), "orders", client.TableOptions{RootPassword: kv.Root})
 	s.check(err)
 	for _, table := range []string{"", "orders"} {
-		s.asRoot("shop", table)
-		s.asRoot("vault", table)
+		s.logInCommands("shop", table)
+		s.logInCommands("vault", table)
 		dump := s.cli.Output(strings.Fields("dump --user root" + placeFlags("shop", table))...)
 		s.check(os.WriteFile(s.path("dump.jsonl"), []byte(dump), 0o600))
 		s.tagma("load dump.jsonl --user root" + placeFlags("vault", table))
@@ -239,6 +251,7 @@ func TestRestoreKeepsThePresentUsers(t *testing.T) {
 	}
 
 	// The backup has an open table, whose keyspace has been protected since.
+	s.asRoot("shop", "orders")
 	s.check(s.owner.Keyspace("shop").As(kv.Root).DeleteTable(s.Context(), "orders"))
 	s.exits(0, "its only user is root", restoreLine("open", "orders"))
 	s.requireReads(onlyRoot, "shop", "orders")

@@ -35,6 +35,9 @@ func TestRestoreOfATableLeavesNoHalfTransaction(t *testing.T) {
 		m.Parts = append(m.Parts, twophase.Member{Keyspace: name, Digest: sha256.Sum256(part(shard).Encode())})
 	}
 	prepare := func(shard int) error {
+		if _, err := x.Keyspace(m.Parts[shard].Keyspace).Login(t.Context(), kv.Root, "secret"); err != nil { // a restore ends logins
+			return err
+		}
 		_, err := x.Keyspace(m.Parts[shard].Keyspace).As(kv.Root).Execute(t.Context(), kv.Prepare{Manifest: m.Encode(), Part: part(shard)})
 		return err
 	}

@@ -83,6 +83,7 @@ func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 	c.tagma("restore series --table orders --as copy")
 	c.requireSavedTable(x, "copy")
 
+	c.requireSavedTable(x, "orders")
 	c.check(x.As(kv.Root).DeleteTable(t.Context(), "orders"))
 	c.restoreWithTwoOperators(x)
 	c.exits(0, "copy\norders", "table ls")

@@ -19,14 +19,14 @@ func (c *cluster) logIn(x *client.Client) {
 	c.check(err)
 	x = x.Keyspace(guarded)
 	c.access(x, kv.Access{Do: kv.UserAdd, User: kv.Root, Secret: password}, kv.Access{Do: kv.UserGrant, User: kv.Root, Role: kv.Root}, kv.Access{Do: kv.AccessEnable})
-	_, err = x.Login(c.Context(), kv.Root, "secret")
+	c.login, err = x.Login(c.Context(), kv.Root, "secret")
 	c.check(err)
 }
 
 // requireLogin requires the result of a read that relies on logIn.
 func (c *cluster) requireLogin(x *client.Client, want error) {
 	c.Helper()
-	if _, _, err := x.Keyspace(guarded).As(kv.Root).Get(c.Context(), counterKey); !errors.Is(err, want) {
+	if _, _, err := x.Keyspace(guarded).AsLogin(kv.Root, c.login).Get(c.Context(), counterKey); !errors.Is(err, want) {
 		c.Errorf("a read with the earlier login gives %v, want %v", err, want)
 	}
 }

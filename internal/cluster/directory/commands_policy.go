@@ -148,7 +148,7 @@ func (x *Configure) run(d *Directory) error {
 		if x.Name == LoginTTLName && protocol.Has(p.Protocol, protocol.LoginExpiry) {
 			return p.setLoginTTL(x.Value, d.now)
 		}
-		if x.Name == LegacyLoginsName && protocol.Has(p.Protocol, protocol.SingleUseLogins) {
+		if x.Name == LegacyLoginsName && p.hasLegacyLoginsSetting() {
 			return p.setLegacyLogins(x.Value, d.now)
 		}
 		before := p.slowdown()

@@ -39,6 +39,10 @@ func (p *Policy) Set(name, value string) error {
 	case HistoryName:
 		return p.setHistory(value)
 	}
+	if name == LegacyLoginsName && protocol.Has(p.Protocol, protocol.BoundLogins) { // they are always refused
+		_, err := ParseLegacyLogins(value)
+		return err
+	}
 	if name == LegacyLoginsName && protocol.Has(p.Protocol, protocol.FoundingLogins) { // of a genesis, which earlier releases refuse anyway
 		return p.setLegacyLogins(value, 0)
 	}

@@ -1,8 +1,12 @@
 package directory
 
-import "fmt"
+import (
+	"fmt"
 
-// LegacyLoginsName names a setting of protocol 5, which is part of the PolicyExtension.
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+// LegacyLoginsName names a setting of protocol 5, which is part of the PolicyExtension. From protocol 9 on it has no effect.
 const LegacyLoginsName = "legacy-logins"
 
 // singleUseRow exists while legacy logins are off, and holds the byte that then ends the encoding of
@@ -15,6 +19,10 @@ func ParseLegacyLogins(value string) (accepted bool, _ error) {
 		return false, fmt.Errorf("%s must be on or off", LegacyLoginsName)
 	}
 	return value == "on", nil
+}
+
+func (p *Policy) hasLegacyLoginsSetting() bool {
+	return protocol.Has(p.Protocol, protocol.SingleUseLogins) && !protocol.Has(p.Protocol, protocol.BoundLogins)
 }
 
 // LegacyLogins returns the setting in text form.

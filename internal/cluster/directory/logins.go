@@ -40,7 +40,7 @@ func (p *Policy) LoginSettings() (list []Setting) {
 	if protocol.Has(p.Protocol, protocol.LoginExpiry) {
 		list = append(list, p.LoginTTL())
 	}
-	if protocol.Has(p.Protocol, protocol.SingleUseLogins) {
+	if p.hasLegacyLoginsSetting() {
 		list = append(list, p.LegacyLogins())
 	}
 	return list

@@ -25,14 +25,17 @@ func (x *table) setLoginTTL(millis int64) {
 }
 
 func (x *table) logInAsRoot() {
-	op := kv.Access{Do: kv.Login, User: kv.Root}
-	copy(op.Signature[:], directorytest.Signer(7).Sign(kv.LoginStatement(x.root, directorytest.Signer(2).Public(), kv.Root)))
+	challenge := x.expect(kv.CodeOK, x.root, kv.LoginChallenge{}).Reply.(kv.AccessReply).Salt
+	op := kv.SingleUseLogin{User: kv.Root, Challenge: challenge, Hash: kv.HashLogin(rootSecret)}
+	copy(op.Signature[:], directorytest.Signer(7).Sign(op.Statement(x.epoch.Config.Cluster, x.root, directorytest.Signer(2).Public())))
 	x.expect(kv.CodeOK, x.root, op)
 }
 
+var rootSecret = [16]byte{1}
+
 func (x *table) expectRootRead(want kv.Code, keyspaces ...[]byte) {
 	x.t.Helper()
-	op := kv.InShard{EvenIfSplit: true, Op: kv.As{User: kv.Root, Op: kv.Access{Do: kv.UserList}}}
+	op := kv.InShard{EvenIfSplit: true, Op: kv.As{User: kv.Root, Salt: rootSecret, Op: kv.Access{Do: kv.UserList}}}
 	for _, keyspace := range keyspaces {
 		x.BeginRound()
 		a, _ := x.Read(&pbft.DueRead{Reading: pbft.Reading{Client: directorytest.Signer(2).Public(), Read: &message.Read{Keyspace: keyspace, Ops: [][]byte{op.Encode()}}}}, 0)
@@ -46,7 +49,7 @@ func TestLoginsExpireInAnIdleGroupAfterASplit(t *testing.T) {
 	x := newTable(t, 5, 1)
 	x.enableAccess()
 	x.logInAsRoot()
-	query := &control.Query{Keyspace: x.root, Principal: directorytest.Signer(2).Public(), Op: kv.As{User: kv.Root, Op: kv.Range{Interval: kv.Key([]byte("key0"))}}.Encode()}
+	query := &control.Query{Keyspace: x.root, Principal: directorytest.Signer(2).Public(), Op: kv.As{User: kv.Root, Salt: rootSecret, Op: kv.Range{Interval: kv.Key([]byte("key0"))}}.Encode()}
 	before, _ := x.GuardProof(query)
 	x.setLoginTTL(60_000)
 	x.expectRootRead(kv.CodeNotLoggedIn, x.root)
@@ -66,7 +69,7 @@ func TestLoginsExpireInAnIdleGroupAfterASplit(t *testing.T) {
 	x.finish()
 	x.expectRootRead(kv.CodeNotLoggedIn, all...)
 	x.wall -= 30_000 // as a lying primary would date a batch
-	x.expect(kv.CodeNotLoggedIn, all[0], kv.As{User: kv.Root, Op: kv.Access{Do: kv.UserList}})
+	x.expect(kv.CodeNotLoggedIn, all[0], kv.As{User: kv.Root, Salt: rootSecret, Op: kv.Access{Do: kv.UserList}})
 }
 
 // newExpiringTable has a login of root that ends in a second.
@@ -102,7 +105,7 @@ func TestLoginsExpireAtEachStepOfASplit(t *testing.T) {
 
 func TestLoginsExpireBetweenThePartsOfATransaction(t *testing.T) {
 	x := newExpiringTable(t, 0)
-	asRoot := func(op kv.Op) kv.Op { return kv.As{User: kv.Root, Op: op} }
+	asRoot := func(op kv.Op) kv.Op { return kv.As{User: kv.Root, Salt: rootSecret, Op: op} }
 	_, early := x.transaction(x.root, right, puts("key1", "new"), puts("key1", "new"))
 	x.expect(kv.CodeOK, x.root, asRoot(early[0]))
 	_, late := x.transaction(x.root, right, puts("key2", "new"), puts("key2", "new"))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/apps"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
@@ -125,6 +126,9 @@ func (t *turn) listUsers(ctx context.Context) (names []string, _ error) {
 
 func (t *turn) changeUsers(ctx context.Context) error {
 	name, began := t.access.user, model.Now()
+	if err := t.tagma(ctx, "user", "login", kv.Root, "--keyspace", t.apps.Vault.Name, "--dir", appDir).err(); err != nil {
+		return err
+	}
 	err := t.change(ctx, name, "", func() (string, error) {
 		names, err := t.listUsers(ctx)
 		if t.apps.Vault.Ledger.RolledBack(began) {
@@ -151,7 +155,22 @@ func (t *turn) auditUsers(ctx context.Context) error {
 			err = errors.Join(err, t.access.logins.CheckUse(name, called, "an ended login works"))
 		}
 	}
-	return errors.Join(err, t.replayRecorded(ctx))
+	return errors.Join(err, t.replayRecorded(ctx), t.tryWithoutSecret(ctx))
+}
+
+// tryWithoutSecret acts for root as a copy of the applications' key would.
+func (t *turn) tryWithoutSecret(ctx context.Context) error {
+	copied := t.apps.Vault.Keyspace().ControlPlane().WithLogins(nil)
+	versions := copied.ControlPlane().Versions(ctx)
+	if slices.ContainsFunc(versions, func(v client.MemberVersion) bool { return !protocol.Has(v.Active, protocol.BoundLogins) }) {
+		return nil
+	}
+	began := model.Now()
+	result, _ := copied.As(kv.Root).Execute(ctx, kv.Access{Do: kv.AccessCheck}) // only its success counts
+	if reply, _ := result.Reply.(kv.AccessReply); reply.Enabled && !t.site.facts.RolledBack(began) {
+		return model.Revocation.Violated("a copy of a client key acts for root without a password")
+	}
+	return nil
 }
 
 // agreeToOldUsers accepts the warning of a lossy recovery or a cluster's restore: users return, but no login does.

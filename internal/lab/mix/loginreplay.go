@@ -47,14 +47,27 @@ func (t *turn) logInVisitor(ctx context.Context, signer auth.Signer, app auth.Pu
 		return err
 	}
 	c := t.apps.Vault.Keyspace()
-	result, err := c.Execute(ctx, kv.LoginChallenge{})
+	sign := func(login *kv.SingleUseLogin) {
+		copy(login.Signature[:], signer.Sign(login.Statement(c.Config().Cluster, []byte(t.apps.Vault.Name), app)))
+	}
+	trial := kv.SingleUseLogin{User: visitor}
+	sign(&trial)
+	result, err := c.Execute(ctx, trial)
+	if err != nil {
+		return err
+	}
+	tested, _ := result.Reply.(kv.AccessReply)
+	result, err = c.Execute(ctx, kv.LoginChallenge{})
 	if err != nil {
 		return err
 	}
 	t.linger(ctx) // so that a backup or a move may meet the open challenge
 	challenge, _ := result.Reply.(kv.AccessReply)
 	login := kv.SingleUseLogin{User: visitor, Challenge: challenge.Salt}
-	copy(login.Signature[:], signer.Sign(login.Statement(c.Config().Cluster, []byte(t.apps.Vault.Name), app)))
+	if tested.Enabled {
+		login.Hash = kv.HashLogin(challenge.Salt) // nobody uses the secret
+	}
+	sign(&login)
 	if _, err := c.Execute(ctx, login); err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/internal/lab/apps"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/internal/lab/model"
@@ -94,7 +95,7 @@ func (r *run) program(args ...string) *exec.Cmd {
 }
 
 func (r *run) environment() []string {
-	return []string{"GOMAXPROCS=1", "TMPDIR=" + r.Dir, "GOTRACEBACK=crash"} // the last keeps /proc/PID/fd readable
+	return []string{"GOMAXPROCS=1", "TMPDIR=" + r.Dir, "XDG_STATE_HOME=" + r.Dir, "GOTRACEBACK=crash"} // the last keeps /proc/PID/fd readable
 }
 
 // within runs a command once, and kills it after a time.
@@ -103,6 +104,9 @@ func (t *turn) within(ctx context.Context, limit time.Duration, args ...string) 
 	defer cancel()
 	var stdout, stderr strings.Builder
 	cmd := t.program(args...)
+	if len(args) > 1 && args[0] == "user" && args[1] == "login" {
+		cmd.Stdin = strings.NewReader(apps.Password + "\n")
+	}
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	cmd.Env = append(cmd.Env, "TAGMA_DIR="+t.site.dir, "TAGMA_WRITE_OUT=json", "TAGMA_TIMEOUT="+cmp.Or(t.timeout, callTimeout).String())
 	cmd.Env = append(cmd.Env, sshagent.SocketVariable+"="+agentSocket)

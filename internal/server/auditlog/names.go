@@ -49,6 +49,7 @@ var codeNames = [256]string{
 	kv.CodeNotLoggedIn:     "not-logged-in",
 	kv.CodeDenied:          "denied",
 	kv.CodeLoginFailed:     "login-failed",
+	kv.CodeTooManyLogins:   "too-many-logins",
 	kv.CodeAccessDisabled:  "access-disabled",
 	kv.CodeUserExists:      "user-exists",
 	kv.CodeUserNotFound:    "user-not-found",
@@ -100,6 +101,7 @@ var verbNames = [256]string{
 	kv.Logout:        "logout",
 	kv.LoginList:     "login-list",
 	kv.LogoutAll:     "logout-all",
+	kv.LoginRenew:    "login-renew",
 }
 
 func branchName(then bool) string {

@@ -29,7 +29,7 @@ type Observer interface {
 	// DeleteDeferred says that a revision deletes keys of a span, and that later slots will write those events.
 	DeleteDeferred(revision int64, keys Span)
 	// LoggedOut says that a user's login at a client key was ended, or at every key if client is nil.
-	// A login that only expires is not reported.
+	// If the login has a secret, its hash follows the key. A login that only expires is not reported.
 	LoggedOut(user string, client []byte)
 }
 
@@ -74,9 +74,11 @@ type Grant struct {
 
 // Terms are the conditions of a Grant. A subscription ends when they change.
 type Terms struct {
-	User       string // empty while authentication is disabled
-	Delegate   bool   // the client key may act for any user
-	Generation int64  // see machine.LoginPolicy
+	User       string   // empty while authentication is disabled
+	Delegate   bool     // the client key may act for any user
+	Generation int64    // see machine.LoginPolicy
+	Login      [32]byte // the hash of the login's secret; zero if logins have none
+	Period     uint64   // how often authentication had been disabled; zero if logins have no secret
 }
 
 // Source reads a keyspace for its subscriptions. call.Op is the subscriber's read of changes, which

@@ -132,8 +132,8 @@ func (c *capture) LoggedOut(user string, client []byte) {
 
 // endsLogin reports whether the slot has ended the login with which a stream was opened.
 func (c *capture) endsLogin(s *stream) bool {
-	user := s.grant.Terms.User
-	return c.logouts[logout{user: user}] || c.logouts[logout{user, string(s.id.client[:])}]
+	user, key := s.grant.Terms.User, string(s.id.client[:])
+	return c.logouts[logout{user: user}] || c.logouts[logout{user, key}] || c.logouts[logout{user, key + string(s.grant.Terms.Login[:])}]
 }
 
 // link appends the captured events to their streams, and calls grown for each new link.

@@ -42,12 +42,25 @@ func connect(o Options) (_ *connection, err error) {
 		return nil, err
 	}
 	if !o.NoData {
-		if c.client, err = client.Open(o.Client); err != nil {
+		if c.client, err = openClient(o); err != nil {
 			c.admin.Close()
 			return nil, err
 		}
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	return c, nil
+}
+
+// openClient gives Options.User the login that the command line has saved. Those of Options.Login stay in this process.
+func openClient(o Options) (*client.Client, error) {
+	c, err := client.Open(o.Client)
+	if err != nil || o.User == "" || o.Client.Key != nil {
+		return c, err
+	}
+	if c, err = c.ControlPlane().WithSavedLogins(o.Client.Dir); err != nil {
+		c.Close()
+		return nil, err
+	}
 	return c, nil
 }
 

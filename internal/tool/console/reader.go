@@ -68,7 +68,9 @@ func (c *connection) reader(r *http.Request) (x reader, err error) {
 	if err := c.requireKeyValue(); err != nil {
 		return x, err
 	}
-	x.holder = c.client.Keyspace(a.Keyspace).AsLogin(v.User, v.salt)
+	if x.holder = c.client.Keyspace(a.Keyspace).As(v.User); c.options.Login {
+		x.holder = x.holder.AsLogin(v.User, v.salt)
+	}
 	if a.Table != "" {
 		if err := x.openTable(r.Context(), a.Table); err != nil {
 			return x, err

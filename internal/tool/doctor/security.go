@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -34,7 +35,7 @@ func securityOf(src Source, audits map[int]control.Audit) Security {
 	x := Security{Operators: len(s.Head.Operators), Threshold: s.Head.Threshold, OperatorKeyFile: src.OperatorKeyFile, Audits: audits,
 		Partial:       s.Redacted,
 		EndlessLogins: s.Policy.Logins.TTLMillis == 0,
-		LegacyLogins:  !s.Policy.Logins.SingleUseOnly}
+		LegacyLogins:  !s.Policy.Logins.SingleUseOnly && !protocol.Has(s.Policy.Protocol, protocol.BoundLogins)}
 	for _, c := range s.Policy.Clients {
 		if writesEverywhere(c) {
 			x.Unconfined = append(x.Unconfined, c.Name)

@@ -3,6 +3,7 @@ package etcdmigrate
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"slices"
@@ -36,12 +37,17 @@ func (im *Importer) AuthReport() *AuthReport { return im.authReport }
 // tells a later run that the accounts are an import's, and not the keyspace's own.
 const importRole = "tagma:unfinished-import"
 
-// rootPassword is what root gets. Unless it is the source's, it is known to the client's key
-// alone, which can thus log in after an interruption.
+// rootPassword is what root gets: the source's, or else interimPassword.
 func (im *Importer) rootPassword() string {
 	if im.Auth.User == kv.Root && im.Auth.Password != "" {
 		return im.Auth.Password
 	}
+	return im.interimPassword()
+}
+
+// interimPassword follows from the client's key, which can thus log in after an interruption.
+// So can each copy of that key, until dropInterimPassword.
+func (im *Importer) interimPassword() string {
 	secret := im.target.Secret("import")
 	return hex.EncodeToString(secret[:])
 }
@@ -55,6 +61,13 @@ func (im *Importer) resumeLogin(ctx context.Context, s *Snapshot) error {
 	if !errors.Is(err, kv.CodeNoUser) && !errors.Is(err, kv.CodeNotLoggedIn) {
 		return err
 	}
+	root := im.target.As(kv.Root)
+	if _, err = root.Execute(ctx, kv.Access{Do: kv.AccessCheck}); err == nil { // the earlier run's login
+		im.target = root
+		return nil
+	} else if !errors.Is(err, kv.CodeNotLoggedIn) {
+		return err
+	}
 	if err = im.login(ctx); errors.Is(err, kv.CodeLoginFailed) {
 		return advice.Refuse("log in and pass --user; to continue an import that another client key began, run `tagma keyspace reset-access` first",
 			"the keyspace requires authentication")
@@ -62,7 +75,7 @@ func (im *Importer) resumeLogin(ctx context.Context, s *Snapshot) error {
 	return err
 }
 
-// login logs the client key in as root, for the import and for setting passwords afterwards.
+// login logs in as root, for the import and for setting passwords afterwards.
 func (im *Importer) login(ctx context.Context) error {
 	if _, err := im.target.As("").Login(ctx, kv.Root, im.rootPassword()); err != nil {
 		return err
@@ -181,5 +194,32 @@ func (im *Importer) finishAccess(ctx context.Context) error {
 	if !im.marked {
 		return nil
 	}
+	if err := im.dropInterimPassword(ctx); err != nil {
+		return im.incomplete(err)
+	}
 	return im.execute(ctx, kv.Access{Do: kv.RoleDelete, Role: importRole}, kv.CodeRoleNotFound)
+}
+
+// dropInterimPassword gives root a password that nobody knows, so that only the import's login can act for root.
+func (im *Importer) dropInterimPassword(ctx context.Context) error {
+	if !im.authReport.Enabled {
+		return nil
+	}
+	if _, err := im.target.Login(ctx, kv.Root, im.interimPassword()); errors.Is(err, kv.CodeLoginFailed) {
+		return nil // root has another one already
+	} else if err != nil {
+		return err
+	}
+	password := rand.Text()
+	secret, err := client.NewSecret(ctx, password)
+	if err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx) // between these two steps, nobody can act for root
+	_, changed := im.target.As(kv.Root).Execute(ctx, kv.Access{Do: kv.UserKey, User: kv.Root, Secret: secret})
+	if _, err = im.target.Login(ctx, kv.Root, password); err != nil {
+		return cmp.Or(changed, err)
+	}
+	im.leases.restart()
+	return nil
 }

@@ -67,7 +67,7 @@ func TestImpact(t *testing.T) {
 		{"add without a label", consortium, &directory.AddNodes{Nodes: []directory.Identity{newcomer("", "", "new:1")}}, "", "names no organisation"},
 		{"evict later", consortium, &directory.Configure{Name: "evict-after", Value: "24h"}, `24h0m0s .*\(now 30m0s\)`, "^$"},
 		{"logins expire", consortium, &directory.Configure{Name: "login-ttl", Value: "1h"}, "^$", "^All logins end now"},
-		{"legacy logins end", consortium, &directory.Configure{Name: "legacy-logins", Value: "off"}, "^$", "must log in again"},
+		{"legacy logins are refused anyway", consortium, &directory.Configure{Name: "legacy-logins", Value: "off"}, "^$", "^$"},
 		{"another setting", consortium, &directory.Configure{Name: "view-timeout", Value: "1s"}, "^$", "^$"},
 		{"rebuild", consortium, &directory.Rebuild{Threshold: 1, Nodes: []directory.Identity{ash, ash, {}, {}},
 			Groups: []directory.FoundingGroup{{Nodes: []int{0, 1, 2, 3, 99}}, {}}}, "", `"ash" gets 2 of the 4`},

@@ -16,7 +16,7 @@ import (
 )
 
 // The rows of the key-value machine that decide who has access (kv/rows.go, users.go, token.go, loginexpiry.go,
-// challenges.go, authperiod.go, shard.go and drop.go).
+// boundlogin.go, challenges.go, authperiod.go, shard.go and drop.go).
 // Their layout is frozen, because released clients repeat verified reads on them.
 const (
 	tagHead  = 1
@@ -34,7 +34,8 @@ const (
 	maxHead       = headRevisions + 8 + 1
 	keyBytes      = len(auth.PublicKey{})
 	secretBytes   = keyBytes + 16
-	termBytes     = 8 + 8 // of a login: its generation, and its end or 0
+	termBytes     = 8 + 8               // of a login: its generation, and its end or 0
+	boundBytes    = termBytes + 4*8 + 1 // of a login with a secret, which always has an end
 
 	// The count of rule changes also has these marks.
 	markShard        = 3 << 60 // the bits that tell the kind of shard
@@ -59,6 +60,10 @@ func isLogin(key, value []byte) bool {
 	return len(key) > 2 && key[0] == tagLogin && len(key) == 2+int(key[1])+keyBytes && (len(value) == 0 || len(value) == termBytes)
 }
 
+func isBoundLogin(key, value []byte) bool {
+	return len(key) > 2 && key[0] == tagLogin && len(key) == 2+int(key[1])+keyBytes+len(kv.LoginHash{}) && len(value) == boundBytes
+}
+
 func isChallenge(key []byte) bool {
 	return len(key) == 2+keyBytes && key[0] == tagRules && key[1] == rulesChallenges
 }
@@ -69,7 +74,7 @@ func isChallenge(key []byte) bool {
 func expires(key, value []byte) bool {
 	isLoginExpiry := len(key) == 2+8+sha256.Size && key[0] == tagRules && key[1] == rulesLoginExpiry
 	isLoginWithEnd := isLogin(key, value) && len(value) == termBytes && binary.BigEndian.Uint64(value[8:]) != 0
-	return isToken(key) || isChallenge(key) || isLoginExpiry || isLoginWithEnd
+	return isToken(key) || isChallenge(key) || isLoginExpiry || isLoginWithEnd || isBoundLogin(key, value)
 }
 
 // withoutLogins is the usual accessFilter.

@@ -3,10 +3,12 @@ package cluster
 import (
 	"crypto/ed25519"
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -140,15 +142,58 @@ func (g *guard) submit(c *client, op kv.Access) *operation {
 }
 
 func (g *guard) begin(c *client, op kv.Access, concerns func(*watcher) bool, apply func()) *ruleChange {
-	r := &ruleChange{operation: g.submit(c, op), concerns: concerns, apply: apply}
+	return g.track(g.submit(c, op), concerns, apply)
+}
+
+func (g *guard) track(o *operation, concerns func(*watcher) bool, apply func()) *ruleChange {
+	r := &ruleChange{operation: o, concerns: concerns, apply: apply}
 	g.changes = append(g.changes, r)
 	return r
 }
 
-func (g *guard) login(x *watcher) *operation {
-	op := kv.Access{Do: kv.Login, User: x.user}
-	copy(op.Signature[:], ed25519.Sign(g.password, kv.LoginStatement(x.c.space.name, x.c.key, x.user)))
-	return g.begin(x.c, op, func(y *watcher) bool { return y == x }, func() { x.loggedIn = true }).operation
+func (x *watcher) needsSecret() bool {
+	return protocol.Has(x.c.space.rows.version, protocol.BoundLogins)
+}
+
+// asUser wraps an operation for the watcher's user. All of a watcher's logins have the same secret.
+func (x *watcher) asUser(op kv.Op) kv.As {
+	if x.needsSecret() {
+		return kv.As{User: x.user, Salt: [16]byte(x.c.key[:]), Op: op}
+	}
+	return kv.As{User: x.user, Op: op}
+}
+
+// login keeps the watcher busy until its user has logged in, or failed to.
+func (g *guard) login(x *watcher) {
+	concerns, apply := func(y *watcher) bool { return y == x }, func() { x.loggedIn = true }
+	resume := func(kv.Result) { x.pause, x.pollUntil = 0, 0 }
+	if x.busy = true; !x.needsSecret() {
+		op := kv.Access{Do: kv.Login, User: x.user}
+		copy(op.Signature[:], ed25519.Sign(g.password, kv.LoginStatement(x.c.space.name, x.c.key, x.user)))
+		x.finishWith(g.begin(x.c, op, concerns, apply).operation, resume)
+		return
+	}
+	ask := x.c.begin(func(_ *client, unique int64) kv.Op { return kv.As{User: fmt.Sprint(unique), Op: kv.LoginChallenge{}} })
+	x.finishWith(ask, func(r kv.Result) {
+		if r.Code != kv.CodeOK {
+			return
+		}
+		op := kv.SingleUseLogin{User: x.user, Challenge: r.Reply.(kv.AccessReply).Salt, Hash: kv.HashLogin(x.asUser(nil).Salt)}
+		copy(op.Signature[:], ed25519.Sign(g.password, op.Statement(g.w.cluster(), x.c.space.name, x.c.key)))
+		x.busy = true
+		x.finishWith(g.track(x.c.begin(func(*client, int64) kv.Op { return op }), concerns, apply).operation, resume)
+	})
+}
+
+func (g *guard) logout(x *watcher) *ruleChange {
+	op, concerns, apply := kv.Access{Do: kv.Logout, User: x.user}, func(y *watcher) bool { return y == x }, func() { x.loggedIn = false }
+	if !x.needsSecret() {
+		return g.begin(x.c, op, concerns, apply)
+	}
+	return g.track(x.c.begin(func(_ *client, unique int64) kv.Op {
+		op.Role = fmt.Sprint(unique) // which a logout ignores
+		return x.asUser(op)
+	}), concerns, apply)
 }
 
 // change makes a random one, and calls then once it is acknowledged or refused.
@@ -158,7 +203,7 @@ func (g *guard) change(then func(*ruleChange)) {
 	switch x, letter := pick(w, g.watchers...), pick(w, limitedAreas...); {
 	case w.oneIn(5):
 		w.Coverage["logouts"]++
-		r = g.begin(x.c, kv.Access{Do: kv.Logout, User: x.user}, func(y *watcher) bool { return y == x }, func() { x.loggedIn = false })
+		r = g.logout(x)
 	case w.oneIn(8):
 		w.Coverage["changes of a password"]++
 		r = g.begin(g.steward, kv.Access{Do: kv.UserKey, User: limitedUser}, limited, func() {

@@ -153,7 +153,7 @@ func (x *watcher) changesOp(from kv.Position, to, unique int64) kv.Op {
 	keys := kv.Interval{Key: lowest.Key, End: fmt.Append(nil, "~", unique)}
 	var op kv.Op = kv.KeyChanges{Changes: kv.Changes{From: from, To: to, PrevKV: x.previous}, Keys: keys}
 	if x.user != "" {
-		op = kv.As{User: x.user, Op: op}
+		op = x.asUser(op)
 	} else if x.table != nil {
 		op = kv.InShard{Op: op}
 	}
@@ -220,8 +220,7 @@ func (x *watcher) refused(r kv.Result) {
 			x.from = r.Compacted
 		}
 	case kv.CodeNotLoggedIn:
-		x.busy = true
-		x.finishWith(x.guard.login(x), func(kv.Result) { x.pause, x.pollUntil = 0, 0 })
+		x.guard.login(x)
 	case kv.CodeSplit:
 		h, _ := shard.Decode(r.Reply.(kv.ShardReply).Header)
 		w.Coverage["watches across a split"]++
