@@ -118,7 +118,8 @@ func (m *groupModel) clock() int64 {
 
 // openLedger is for one slot, or for one read.
 func (m *groupModel) openLedger(k *modelSpace, ordered bool) {
-	e := twophase.Env{Rows: k.sessions, Keyspace: k.name, Time: k.time(), Present: k.group.present, Held: k.draining, Fair: true, LightReads: true, Dated: true}
+	e := twophase.Env{Rows: k.sessions, Keyspace: k.name, Time: k.time(), Present: k.group.present,
+		Held: k.draining, Fair: true, LightReads: true, Dated: true}
 	if ordered {
 		e.Counts, e.Send = &twophase.Counts{}, m.send
 		e.Apply = func(writes []byte, second int64) {

@@ -243,7 +243,8 @@ func unfinishedRead(err error, second int64) error {
 		return err
 	}
 	cause, _ := advice.Split(err)
-	return tableError(errors.Unwrap(err), "try again, or name an earlier time; see `tagma status`", "cannot read at %s: %s", formatTime(time.Unix(second, 0)), cause)
+	return tableError(errors.Unwrap(err), "try again, or name an earlier time; see `tagma status`",
+		"cannot read at %s: %s", formatTime(time.Unix(second, 0)), cause)
 }
 
 // beginAt refuses the times before a second, or all times for 0.

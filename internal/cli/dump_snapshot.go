@@ -49,7 +49,8 @@ func presentMoment(ctx context.Context, t *client.Table, keys kv.Interval, consi
 	}
 	if m, err = t.ControlPlane().Present(ctx, keys, true); err != nil {
 		cause, next := advice.Split(err)
-		return nil, advice.Wrap(err, next+"; after `tagma upgrade` a dump needs no pause, and --consistent=false accepts parts of transactions", "%s", cause)
+		next += "; after `tagma upgrade` a dump needs no pause, and --consistent=false accepts parts of transactions"
+		return nil, advice.Wrap(err, next, "%s", cause)
 	}
 	return m, nil
 }

@@ -22,7 +22,8 @@ const (
 	mirrorPageBytes = 1 << 20
 )
 
-var errCompactedTooFast = advice.Refuse("compact less often or keep more history, and try again", "history is compacted faster than the keys can be read at one revision")
+var errCompactedTooFast = advice.Refuse("compact less often or keep more history, and try again",
+	"history is compacted faster than the keys can be read at one revision")
 
 // Pages is client.Client.Pages for the present keys of one or more keyspaces, merged in key
 // order, which a compaction does not interrupt. It first copies each keyspace at one revision

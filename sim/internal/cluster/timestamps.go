@@ -42,7 +42,8 @@ func (k *keyspace) checkTimestamp(before uint64, callTime int64, x execution) {
 	changes, _ := root.try(kv.Changes{From: kv.Position{Revision: revision}, To: revision}).Reply.(kv.ChangesReply)
 	if history, ok := root.try(kv.GetHistory{Revisions: []int64{revision}}).Reply.(kv.HistoryReply); ok && len(changes.Events) > 0 {
 		dated, latest := history.Seconds[0], max(callTime/second, k.w.truth.commits.latestDecision())
-		k.w.require(callTime/second <= dated && dated <= latest, "timestamps: revision %d of %s is dated %d, but ran at %d ms", revision, k.name, dated, callTime)
+		k.w.require(callTime/second <= dated && dated <= latest,
+			"timestamps: revision %d of %s is dated %d, but ran at %d ms", revision, k.name, dated, callTime)
 	}
 }
 
