@@ -132,3 +132,9 @@ func patternsOf(x directory.Client) []string {
 	}
 	return patterns
 }
+
+// enforcesGrants reports whether a program's machine is a machine.GrantEnforcer. nil is the key-value machine.
+func enforcesGrants(m machine.Machine) bool {
+	_, enforces := m.(machine.GrantEnforcer)
+	return m == nil || enforces
+}

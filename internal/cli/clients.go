@@ -19,7 +19,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
-	"github.com/tagma-db/tagma/machine"
 )
 
 func (a *app) clientCmd() *cobra.Command {
@@ -56,8 +55,7 @@ type clientFlags struct {
 
 func (a *app) clientAddCmd() *cobra.Command {
 	var o clientFlags
-	_, enforces := a.machine.(machine.GrantEnforcer)
-	o.wholeKeyspaces = a.machine != nil && !enforces
+	o.wholeKeyspaces = !enforcesGrants(a.machine)
 	cmd := a.changeCmd(&cobra.Command{
 		Use:   "add (PART... | --out DIR [--count N])",
 		Short: "Add clients, or replace their rights",

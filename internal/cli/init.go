@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 
@@ -77,7 +78,7 @@ func (a *app) initCmd() *cobra.Command {
 				name = filepath.Base(path)
 			}
 			g, err := founding.Plan(name, demo, members)
-			if err != nil {
+			if err = cmp.Or(err, checkPermanent(a.machine, layout.Settings)); err != nil {
 				return err
 			}
 			if g.MachineVersion, err = a.firstMachineVersion(cmd, machineVersion); err != nil {

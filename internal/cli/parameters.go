@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
+	"github.com/tagma-db/tagma/machine"
 )
 
 // defaultSettings lists the settings of a new cluster.
@@ -60,6 +62,16 @@ compact or delete such a keyspace or its tables, and no restore replaces it.`
 		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil
 	})
+}
+
+// checkPermanent refuses the settings of a genesis, each NAME=VALUE, if the program's machine would ignore permanent.
+func checkPermanent(m machine.Machine, settings []string) error {
+	for _, setting := range settings {
+		if value, named := strings.CutPrefix(setting, directory.PermanentName+"="); named && value != "" && !enforcesGrants(m) {
+			return usage("", "%v", directory.ErrNoPermanence)
+		}
+	}
+	return nil
 }
 
 // withTimeUnits adds the units to the refusal of a duration.

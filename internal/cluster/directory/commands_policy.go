@@ -138,6 +138,9 @@ func (x *Configure) run(d *Directory) error {
 	if x.Name == RemoveLiarsName && protocol.Has(d.Protocol(), protocol.Convictions) {
 		return d.configureRemovals(x.Value)
 	}
+	if x.Name == PermanentName && x.Value != "" && d.wholeKeyspaces && protocol.Has(d.Protocol(), protocol.Permanence) {
+		return ErrNoPermanence
+	}
 	return d.editPolicy(func(p *Policy) error {
 		if q, ok, err := ParseQuota(x.Name, x.Value); ok && protocol.Has(p.Protocol, protocol.SharedQuotas) {
 			if err == nil {

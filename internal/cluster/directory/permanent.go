@@ -16,6 +16,9 @@ const PermanentName = "permanent"
 // permanentRow holds Policy.Permanent from protocol.Permanence on, also while that is empty.
 const permanentRow = "P"
 
+// ErrNoPermanence refuses the setting in the cluster of a machine that is no machine.GrantEnforcer.
+var ErrNoPermanence = errors.New("the cluster's state machine cannot keep a keyspace permanent; take backups instead")
+
 // Permanent lists the keyspaces that keep all their history, with their tables. It is patterns
 // as in Grant.Keyspaces, ascending and separated by commas.
 type Permanent string

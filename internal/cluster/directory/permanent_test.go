@@ -92,3 +92,10 @@ func TestPermanentNeedsItsProtocol(t *testing.T) {
 	f := fixtureOfProtocol(t, protocol.Permanence.Since()-1)
 	f.refuses("unknown setting", func() error { return f.Run(setPermanent("registry")) })
 }
+
+func TestOtherMachinesHaveNoPermanentKeyspaces(t *testing.T) {
+	f := newestFixture(t)
+	f.ForWholeKeyspaces(true)
+	f.refuses("state machine cannot", func() error { return f.Run(setPermanent("registry")) })
+	f.must(f.Run(setPermanent("")))
+}
