@@ -55,7 +55,7 @@ func TestCommandsAskForAdminBeforeTheirFirstChange(t *testing.T) {
 	c.expect("", as("put k v --table t"), exitDone, "OK")
 	for _, command := range []string{"table create u --history 1h", "table create u --auth", "table upgrade fixed", "table compact t --keep 1",
 		"table compact t --history 1h", "table delete t --yes", "role add r --table t", "compaction --current", "defrag", "defrag --table t",
-		"snapshot restore " + snapshot + " --keyspace copy", "gateway --listen 127.0.0.1:0 --auto-compaction-retention 1h"} {
+		"restore " + snapshot + " --keyspace copy", "gateway --listen 127.0.0.1:0 --auto-compaction-retention 1h"} {
 		c.expect("password\n", as(command), exitFailed, "lacks the right admin")
 	}
 	c.expect("", "get u --keyspace default/tables", exitDone, "")
