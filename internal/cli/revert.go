@@ -29,6 +29,12 @@ the shards of a table wholly or not at all, apart from the keys that it lists as
 The writes of the whole second of --until stay, so give a time after the mistake's end.
 Users, roles and leases stay as they are.
 
+With --client, revert undoes only the changes of one client key, whatever their cause.
+A key gets back the version that the client has replaced, even if the client has attached
+a lease, and no other writer's change is undone. Give the client's name, which outlasts
+its revocation, or its key as tagma history prints it. --by-user narrows that to one user.
+Revoke a stolen key first. Revert refuses a time from before writers were recorded.
+
 Before its first write, revert saves a plan with the old values, unencrypted, and it
 deletes that file when it has finished. If it is interrupted or a quota stops it, repeat
 the command to finish that plan, or give --cancel, which keeps what it has written.
@@ -46,6 +52,11 @@ Revert lists the keys that it leaves as they are, and then exits with code 4:
                show that nobody has put and deleted it since the plan; the plan then
                stays until you give --recreate or --cancel
 
+With --client, it also lists these keys, whose transactions may be undone in part:
+
+  overwritten  another writer has written the key after the client, so it is left
+  interleaved  the client has then written it again, so it gets that writer's version
+
 In a DynamoDB table, revert writes only items, and the indexes and the stream follow.
 It also leaves an item whose old version has expired (expired) or is refused by an
 index (index), and a row that is no item (not-an-item).
@@ -56,6 +67,7 @@ With -w json, it prints one object for each listed key, and then one with the co
 type revertFlags struct {
 	at, until        timeFlag
 	prefix, plan     string
+	client, byUser   string
 	yes, cancel      bool
 	leased, recreate bool
 }
@@ -64,11 +76,13 @@ func (a *app) revertCmd() *cobra.Command {
 	var flags revertFlags
 	cmd := &cobra.Command{
 		Use:   "revert",
-		Short: "Return a keyspace, a table or a prefix to an earlier time",
+		Short: "Return a keyspace, a table or a prefix to an earlier time, or undo one client",
 		Long:  revertHelp,
 		Example: `  tagma revert --at 10m                    # list what has changed in ten minutes
   tagma revert --at 2026-03-01T14:05:00Z --table orders --yes
   tagma revert --at 1h --until 40m --prefix users/ --yes
+  tagma revert --at 1h --client nightly-job --table orders --yes
+  tagma revert --at 1h --client gateway --by-user ann
   tagma revert --table orders --cancel     # give up an unfinished revert`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -81,6 +95,8 @@ func (a *app) revertCmd() *cobra.Command {
 	f.Var(&flags.at, "at", "the `time` to return to, in RFC 3339 or as an age such as 10m")
 	f.Var(&flags.until, "until", "only keys that changed before this `time`, and were not written again")
 	f.StringVar(&flags.prefix, "prefix", "", "only keys with this `prefix`")
+	f.StringVar(&flags.client, "client", "", "only the changes of the client key with this `name`, or with this public key")
+	f.StringVar(&flags.byUser, "by-user", "", "only the changes that --client has made as this `user`")
 	f.BoolVar(&flags.yes, "yes", false, "write the old values")
 	f.BoolVar(&flags.leased, "leased", false, "include keys whose lease still lives; a lock of your own design may then get two holders")
 	f.BoolVar(&flags.recreate, "recreate", false, "also put the unproven keys, which may undo a delete that followed the plan")
@@ -93,7 +109,8 @@ func (a *app) revertCmd() *cobra.Command {
 type reverter struct {
 	*app
 	revertFlags
-	scope revert.Scope
+	scope   revert.Scope
+	culprit revert.Client // zero without --client
 }
 
 func (r *reverter) checkArguments() error {
@@ -102,6 +119,12 @@ func (r *reverter) checkArguments() error {
 		return usage("omit --prefix to revert all keys", "the prefix is empty")
 	case r.cmd.Flags().Changed("plan") && r.plan == "":
 		return usage("name a file, or omit --plan", "the plan's name is empty")
+	case r.cmd.Flags().Changed("client") && r.client == "":
+		return usage("omit --client to revert the changes of all clients", "the client's name is empty")
+	case r.cmd.Flags().Changed("by-user") && r.byUser == "":
+		return usage("omit --by-user to revert all changes of the client", "the user's name is empty")
+	case r.byUser != "" && r.client == "":
+		return usage("add --client with the key that the user has written through, which `tagma history` shows", "--by-user needs --client")
 	case !r.at.given() && !r.cancel:
 		return usage("give a time such as 2026-03-01T14:05:00Z, or an age such as 10m", "revert needs --at")
 	}
@@ -128,6 +151,9 @@ func (r *reverter) start(ctx context.Context) error {
 	}
 	if r.cancel {
 		return r.cancelPlan(ctx, unfinished)
+	}
+	if err := r.findCulprit(ctx); err != nil {
+		return err
 	}
 	return r.withStoreOrItems(ctx, false, func(c *client.Client, s store) error { return r.revert(ctx, c, s, unfinished) })
 }
@@ -172,12 +198,16 @@ func (r *reverter) revert(ctx context.Context, c *client.Client, s store, p *rev
 		return err
 	}
 	defer p.Close()
+	if err := r.checkCulprit(p); err != nil {
+		return err
+	}
 	return r.runPlan(ctx, target, p, false)
 }
 
 func (r *reverter) span(ctx context.Context, s store) (revert.Span, error) {
 	at, err := r.at.resolve(ctx, s)
 	span := revert.Span{At: at.Truncate(time.Second).UTC(), Given: r.at.String() + " " + r.until.String()}
+	span.By = revert.Author{Client: r.culprit.Key, User: []byte(r.byUser)}
 	if err != nil || !r.until.given() {
 		return span, err
 	}
@@ -191,7 +221,7 @@ func (r *reverter) span(ctx context.Context, s store) (revert.Span, error) {
 	return span, nil
 }
 
-// checkRepetition fails unless the command names the times of the unfinished plan.
+// checkRepetition fails unless the command names the times and the client of the unfinished plan.
 func (r *reverter) checkRepetition(planned, asked revert.Span) error {
 	at := planned.At.Format(time.RFC3339)
 	if asked.Repeats(planned) {
@@ -218,7 +248,8 @@ func (r *reverter) runPlan(ctx context.Context, target *revert.Target, p *revert
 		r.warn(r.cmd, beforeUpgrade(p.Span().At)+" can be undone in part")
 	}
 	list := newRevertList(r, p.Keys())
-	counts, err := target.Run(ctx, p, revert.Options{Write: r.yes, Leased: r.leased, Recreate: r.recreate, Report: list.add})
+	options := revert.Options{Write: r.yes, Leased: r.leased, Recreate: r.recreate, Revoked: r.culprit.Revoked, Report: list.add}
+	counts, err := target.Run(ctx, p, options)
 	if ended := list.end(); err == nil {
 		err = ended
 	}
@@ -237,7 +268,7 @@ func (r *reverter) runPlan(ctx context.Context, target *revert.Target, p *revert
 			return advice.Wrap(err, "delete that file", "the revert has finished, but its plan remains: %v", err)
 		}
 	}
-	return judged(counts.Left == 0, nil)
+	return judged(counts.Listed() == 0, nil)
 }
 
 // explainStop adds the ways in which a saved plan can go on.
@@ -258,13 +289,19 @@ func (r *reverter) explainStop(err error, p *revert.Plan, resumed bool) error {
 	return advice.Wrap(err, next, "%s", cause)
 }
 
-// command returns the command line for the same revert, with absolute times.
+// command returns the command line for the same revert, with absolute times. It names a client by its key, because a name can pass to another.
 func (r *reverter) command(span revert.Span, more ...string) string {
 	words := []string{"--at", span.At.Format(time.RFC3339)}
 	if !span.Until.IsZero() {
 		words = append(words, "--until", span.Until.Format(time.RFC3339))
 	}
-	given := recovercmd.GivenFlags(r.cmd, "at", "until", "yes", "recreate", "write-out")
+	if !span.By.IsZero() {
+		words = append(words, "--client", span.By.Client.String())
+	}
+	if len(span.By.User) > 0 {
+		words = append(words, "--by-user="+string(span.By.User))
+	}
+	given := recovercmd.GivenFlags(r.cmd, "at", "until", "client", "by-user", "yes", "recreate", "write-out")
 	if r.recreate && !slices.Contains(more, "--recreate") {
 		given = append(given, "--recreate")
 	}
@@ -272,6 +309,7 @@ func (r *reverter) command(span revert.Span, more ...string) string {
 }
 
 func (r *reverter) cancelCommand() string {
-	given := recovercmd.GivenFlags(r.cmd, "at", "until", "yes", "leased", "recreate", "user", "timeout", "via", "trust-age", "write-out")
+	given := recovercmd.GivenFlags(r.cmd, "at", "until", "client", "by-user", "yes", "leased", "recreate",
+		"user", "timeout", "via", "trust-age", "write-out")
 	return "tagma revert " + shell.Line(append(given, "--cancel")...)
 }

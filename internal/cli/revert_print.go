@@ -12,7 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/revert"
 )
 
-// revertList prints the keys that a revert leaves and, in a preview, those that it would write.
+// revertList prints the keys that a revert leaves or undoes in part and, in a preview, those that it would write.
 type revertList struct {
 	out     *bufio.Writer
 	asJSON  bool
@@ -37,8 +37,8 @@ type jsonRevertKey struct {
 func (l *revertList) add(result revert.Result) error {
 	l.keys++
 	defer l.bar.add(l.keys, 1)
-	listed := result.Action == revert.Leave || l.preview
-	if result.Action == revert.Done || !listed {
+	wouldWrite := l.preview && result.Action != revert.Done
+	if result.Reason == "" && !wouldWrite {
 		return nil
 	}
 	l.bar.clear()
@@ -57,7 +57,7 @@ func (l *revertList) print(result revert.Result) error {
 		return writeJSON(l.out, key)
 	}
 	name := keyOrItem(result.Key, result.Item)
-	if result.Action == revert.Leave {
+	if result.Reason != "" {
 		name += fmt.Sprintf(" (%s): %s", result.Reason, result.Reason.Explain())
 	}
 	return printLine(l.out, "%-6s %s", result.Action, name)
@@ -75,10 +75,11 @@ func (l *revertList) end() error {
 
 // revertSummary ends the output of revert.
 type revertSummary struct {
-	At      time.Time `json:"at"`
-	Until   time.Time `json:"until,omitzero"`
-	DryRun  bool      `json:"dry_run"`
-	Resumed bool      `json:"resumed"`
+	At    time.Time `json:"at"`
+	Until time.Time `json:"until,omitzero"`
+	revertedClient
+	DryRun  bool `json:"dry_run"`
+	Resumed bool `json:"resumed"`
 	revert.Counts
 	Plan string `json:"plan,omitzero"` // of a revert that remains unfinished
 	Next string `json:"next,omitzero"`
@@ -93,6 +94,10 @@ func (r *reverter) summarize(span revert.Span, counts revert.Counts, resumed boo
 	}
 	if counts.Done > 0 {
 		text += fmt.Sprintf(", already done: %d", counts.Done)
+	}
+	if !span.By.IsZero() {
+		s.revertedClient = revertedClient{Client: r.culprit.Key.String(), ClientName: r.culprit.Name, User: r.byUser, Partial: counts.Listed() > 0}
+		text += r.clientLines(counts)
 	}
 	if s.DryRun && !span.Until.IsZero() { // the list cannot show the keys that the span has just missed
 		text += "\nWrites from " + span.Until.Format(time.RFC3339) + " on stay. If the mistake lasted into that second, give a later --until."

@@ -17,5 +17,8 @@
 // The planner selects changes by their times, which all parts of a transaction share. So it undoes a transaction
 // across shards wholly or not at all, apart from the keys that it leaves and lists.
 //
+// With [Span].By, it undoes only the changes of one client key, and never the write of another (clientchanges.go).
+// A key that others have written since is listed, so a transaction of that client may then be undone in part.
+//
 // Memory does not grow with the changes: the planner sorts a shard's keys in a temporary file if they are many.
 package revert

@@ -23,7 +23,8 @@ type Plan struct {
 	file    *os.File
 	release func()
 
-	maySplit bool // not saved
+	maySplit bool  // not saved
+	matched  int64 // not saved
 }
 
 // Span returns the time whose changes the plan undoes.
@@ -31,6 +32,9 @@ func (p *Plan) Span() Span { return p.header.Span }
 
 // Keys returns the number of keys in the plan.
 func (p *Plan) Keys() int64 { return p.entries }
+
+// ClientChanges returns how many changes of Span.By a new plan has found, including those that are undone already.
+func (p *Plan) ClientChanges() int64 { return p.matched }
 
 // MaySplitTransactions reports whether a new plan can undo a transaction across shards in part,
 // because its time is before the upgrade to protocol version 9.

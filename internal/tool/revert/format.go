@@ -20,6 +20,8 @@ import (
 // the lines before it as this package encodes them, so other line endings or spaces do no harm, and any other edit shows.
 const (
 	format = 1
+	// clientFormat is that of a plan with an Author. A release that cannot read it would not know which keys to leave.
+	clientFormat = 2
 
 	// maxLine has room for the largest key and value in base64.
 	maxLine = (kv.MaxKey+kv.OpCeiling)/3*4 + 4<<10
@@ -31,6 +33,21 @@ type Span struct {
 	Until time.Time `json:"until,omitzero"` // zero: the time of the plan
 	// Given is how the command line has named both. An age means another time at each repetition.
 	Given string `json:"given"`
+	By    Author `json:"by,omitzero"` // zero: everybody's changes
+}
+
+// Author narrows a revert to the changes of one client key, whatever their cause.
+type Author struct {
+	Client kv.WriterKey `json:"client"`
+	User   []byte       `json:"user,omitempty"` // empty for all users of the key, and for none
+}
+
+// IsZero reports whether a names nobody.
+func (a Author) IsZero() bool { return a.Client == kv.WriterKey{} }
+
+func (a Author) made(w *kv.Writer) bool {
+	ofUser := len(a.User) == 0 || w.User == string(a.User)
+	return w.Client == a.Client && ofUser
 }
 
 // repetitionWindow is how long after a plan the same age still names it. Later, it is more likely meant for a new mistake.
@@ -38,6 +55,9 @@ const repetitionWindow = time.Hour
 
 // Repeats reports whether a command that has asked for s means the plan of an earlier one.
 func (s Span) Repeats(planned Span) bool {
+	if s.By.Client != planned.By.Client || !bytes.Equal(s.By.User, planned.By.User) {
+		return false
+	}
 	if s.At.Equal(planned.At) && s.Until.Equal(planned.Until) {
 		return true
 	}
@@ -67,6 +87,9 @@ type entry struct {
 	Changed int64     `json:"changed"`          // the revision of its last put or delete
 	Planned int64     `json:"planned"`          // the revision of its shard at the plan
 	Later   bool      `json:"later,omitzero"`   // it was written again after Span.Until
+
+	Overwritten bool `json:"overwritten,omitzero"` // another writer has written it after Span.By
+	Interleaved bool `json:"interleaved,omitzero"` // Old is the version of another writer, and follows a change of Span.By
 }
 
 type oldValue struct {
@@ -156,7 +179,7 @@ func (d *decoder) verify() (h header, entries int64, _ error) {
 		return h, 0, err
 	case l.Header == nil || l.Header.Format < 1:
 		return h, 0, errors.New("it is not the header of a plan")
-	case l.Header.Format > format:
+	case l.Header.Format > clientFormat:
 		return h, 0, errNewerFormat
 	}
 	h = *l.Header

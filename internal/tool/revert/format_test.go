@@ -91,7 +91,7 @@ func TestDamagedPlanIsRefused(t *testing.T) {
 		}
 	}
 	lines, newer := strings.SplitAfter(text, "\n"), sampleHeader
-	newer.Format++
+	newer.Format = clientFormat + 1
 	for want, damaged := range map[string]string{
 		"line 4: the checksum":   strings.Replace(text, lines[2], "", 1),
 		"line 5: the checksum":   strings.Replace(text, `"planned":9`, `"planned":10`, 1),

@@ -11,7 +11,7 @@ const (
 	Leave  Action = "leave"
 )
 
-// Reason says why a key is left.
+// Reason says why a key is listed.
 type Reason string
 
 // The reasons.
@@ -27,6 +27,10 @@ const (
 	Expired    Reason = "expired"
 	BadIndex   Reason = "index"
 	NotAnItem  Reason = "not-an-item"
+
+	Overwritten Reason = "overwritten"
+	// Interleaved is the only reason that comes with another action than Leave.
+	Interleaved Reason = "interleaved"
 )
 
 var explanations = map[Reason]string{
@@ -41,6 +45,9 @@ var explanations = map[Reason]string{
 	Expired:    "the old item has expired",
 	BadIndex:   "an index refuses the old item",
 	NotAnItem:  "its old or present row is not an item",
+
+	Overwritten: "another writer has written it after the client",
+	Interleaved: "only the client's last changes are undone, because another writer has written it after the earlier ones",
 }
 
 // Explain returns the reason as a clause.
@@ -51,7 +58,7 @@ type Result struct {
 	Key    []byte
 	Item   []byte // in a DynamoDB table, the item's key as JSON, if that is known
 	Action Action
-	Reason Reason // only with Leave
+	Reason Reason // empty unless the action is Leave, or the key is Interleaved
 }
 
 // Counts has the number of results with each action.
@@ -62,7 +69,12 @@ type Counts struct {
 	Left    int64 `json:"left"`
 	// Unproven is part of Left. The plan is unfinished unless it is 0.
 	Unproven int64 `json:"unproven"`
+	// Interleaved is part of the other actions.
+	Interleaved int64 `json:"interleaved,omitzero"`
 }
+
+// Listed returns the number of keys that may still show the changes which were to be undone.
+func (c Counts) Listed() int64 { return c.Left + c.Interleaved }
 
 func (c *Counts) add(r Result) {
 	switch r.Action {
@@ -75,7 +87,10 @@ func (c *Counts) add(r Result) {
 	case Leave:
 		c.Left++
 	}
-	if r.Reason == Unproven {
+	switch r.Reason {
+	case Unproven:
 		c.Unproven++
+	case Interleaved:
+		c.Interleaved++
 	}
 }

@@ -18,6 +18,7 @@ type Options struct {
 	Write    bool // otherwise Run only reports what it would do
 	Leased   bool // include the keys whose lease still lives, unless they belong to a lock
 	Recreate bool // put the keys that would be left as Unproven
+	Revoked  bool // the key of Span.By is revoked, so it holds no lock any more
 	// Report gets each key's result, puts before deletes, from one goroutine. An error ends the run.
 	Report func(Result) error
 }
@@ -27,7 +28,7 @@ func (t *Target) Run(ctx context.Context, p *Plan, o Options) (Counts, error) {
 	if err := t.owns(p); err != nil {
 		return Counts{}, err
 	}
-	r := &runner{Options: o, target: t, writer: keyWriter{t.rows}}
+	r := &runner{Options: o, target: t, writer: keyWriter{t.rows}, ofClient: !p.header.By.IsZero()}
 	if p.header.Items {
 		items, err := openItems(ctx, t)
 		if err != nil {
@@ -48,6 +49,8 @@ type runner struct {
 	target *Target
 	writer writer
 	counts Counts
+
+	ofClient bool // the plan has an Author
 }
 
 // pass settles the entries that need one kind of write.
@@ -81,10 +84,14 @@ func (r *runner) settleAll(ctx context.Context, batch []*entry) error {
 	results := make([]Result, len(batch))
 	failure := async.Each(len(batch), keysInFlight, func(i int) error {
 		result, err := r.settle(ctx, batch[i])
-		if err == nil {
-			results[i] = result
+		if err != nil {
+			return err
 		}
-		return err
+		if result.Action != Leave && batch[i].Interleaved {
+			result.Reason = Interleaved
+		}
+		results[i] = result
+		return nil
 	})
 	for _, result := range results {
 		if result.Action == "" {

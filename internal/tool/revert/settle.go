@@ -91,6 +91,9 @@ func (r *runner) decide(ctx context.Context, e *entry, now sighting) (none kv.Co
 	if e.Later {
 		return none, Later, nil
 	}
+	if e.Overwritten {
+		return none, Overwritten, nil
+	}
 	if !now.untouched && (now.pair != nil || !e.Missing) {
 		return none, Changed, nil
 	}
@@ -121,10 +124,15 @@ func (r *runner) checkLeases(ctx context.Context, e *entry) (Reason, error) {
 	if e.Old != nil {
 		old = e.Old.Lease
 	}
+	isLock, isLeased := isLockKey(e.Key, e.Lease), e.Lease != 0
+	if r.ofClient { // the client has chosen that lease and its ID, which must not shield its writes
+		isLock, isLeased = isLock && e.Old == nil && !r.Revoked, false
+	}
+	isLock, isLeased = isLock || isLockKey(e.Key, old), isLeased || old != 0
 	switch {
-	case isLockKey(e.Key, old) || isLockKey(e.Key, e.Lease):
+	case isLock:
 		return Lock, nil
-	case !r.Leased && (old != 0 || e.Lease != 0):
+	case isLeased && !r.Leased:
 		return Leased, nil
 	case old == 0 || r.Write: // the put finds out
 		return "", nil

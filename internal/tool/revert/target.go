@@ -64,7 +64,7 @@ type Target struct {
 // isDynamoDB says that the table has a schema.
 func Open(c *client.Client, table *client.Table, s Scope, isDynamoDB bool) (*Target, error) {
 	if isDynamoDB && len(s.Prefix) > 0 {
-		return nil, advice.Usage("omit --prefix; --until can narrow the revert instead", "%q is a DynamoDB table, whose items have no prefixes", s.Table)
+		return nil, advice.Usage("omit --prefix; --client or --until can narrow the revert instead", "%q is a DynamoDB table, whose items have no prefixes", s.Table)
 	}
 	t := &Target{scope: s, client: c, table: table, rows: c, items: isDynamoDB}
 	if table != nil {
@@ -80,6 +80,9 @@ func (t *Target) header(span Span) header {
 		Table: t.scope.Table, Prefix: t.scope.Prefix, Items: t.items, Span: span}
 	if t.table != nil {
 		h.TableID = t.table.ID()
+	}
+	if !span.By.IsZero() {
+		h.Format = clientFormat
 	}
 	return h
 }
