@@ -169,7 +169,8 @@
 //
 // "make campaigns" lists those of tagma-live. Go benchmarks measure watch latency (Watches in gateway/clients), state transfer
 // and checkpoints (Transfer and Checkpoints in node), pages of a table (Page in client), a custom service (Counter in service),
-// a revert in tables of two sizes (Revert in internal/tool/revert), and writes without consensus (HotPuts and Growth in internal/state/engine).
+// reverts of a table and of one client (Revert and RevertClient in internal/tool/revert),
+// and writes without consensus (HotPuts and Growth in internal/state/engine).
 //
 // Tagma is built without Go's profile-guided optimisation: it adds three minutes of CPU time to a cold build, and showed no
 // gain for puts and gets through a gateway.

@@ -34,6 +34,7 @@ var scenarios = map[string][]string{
 	"maintain":   {"docs/operating/deploy.md", "docs/operating/monitor.md", "docs/operating/maintain.md"},
 	"backup":     {"docs/operating/deploy.md", "docs/operating/backup.md", "docs/reference/backups.md"},
 	"recovery":   {"docs/operating/deploy.md", "docs/operating/disaster-recovery.md"},
+	"theft":      {"docs/operating/deploy.md", "docs/operating/theft.md"},
 	"client":     {"docs/guides/go-client.md"},
 	"dynamodb":   {"docs/guides/dynamodb.md"},
 	"service":    {"docs/guides/own-state-machine.md"},
