@@ -24,6 +24,7 @@ type undo struct {
 	data   *Dataset
 	table  *client.Table // nil in the shop
 	prefix string
+	by     revert.Author // zero unless the revert names this client
 }
 
 // keyValues has keys without their prefix. As writes, an empty value is a delete.
@@ -104,6 +105,7 @@ func (u *undo) write(ctx context.Context, writes keyValues) error {
 }
 
 // checkWriter requires that a key's history begins with the mistake, and names this client.
+// Half of the reverts then undo only that writer, which must give the same keys.
 func (u *undo) checkWriter(ctx context.Context) error {
 	key := []byte(u.prefix + "changed")
 	route, err := u.data.route(ctx, key)
@@ -121,6 +123,8 @@ func (u *undo) checkWriter(ctx context.Context) error {
 	}
 	if w := h.Versions[0].Writer; w != nil && w.Client != kv.WriterKeyOf(route.ControlPlane().Key()) {
 		return model.Durability.Violated("the history of %s names the writer %+v", key, w)
+	} else if w != nil && rand.IntN(2) == 0 {
+		u.by.Client = w.Client
 	}
 	return nil
 }
@@ -190,7 +194,7 @@ func (u *undo) revertBesideRival(ctx context.Context, at time.Time) error {
 	if err != nil {
 		return err
 	}
-	plan, err := target.Plan(ctx, "", revert.Span{At: at}, func(int64) {})
+	plan, err := target.Plan(ctx, "", revert.Span{At: at, By: u.by}, func(int64) {})
 	if err != nil {
 		return err
 	}
