@@ -129,7 +129,7 @@ package client
 //     internal/conn routes and sends the requests.
 //   - What the cluster supports: limits.go, versions.go.
 //   - Keys and ranges: kv.go, complete.go, pages.go, keyorder.go, lightreads.go, stale.go, tombstones.go, space.go.
-//     streamguard.go keeps compactions from trimming a stream.
+//     streamguard.go keeps compactions from trimming a stream, and permanent.go asks whether history may be erased.
 //   - Leases, locks and time: lease.go, lock.go, clock.go, times.go, moment.go.
 //   - Watches and events: watch.go, follow.go, keyfeed.go, history.go, progress.go, events.go.
 //   - Transactions: transact.go, update.go and turn.go have the API, and txn*.go the attempts and their queues.

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func setPermanent(value string) *directory.Configure {
@@ -44,7 +45,9 @@ func TestPermanentCoversKeyspacesWithTheirTables(t *testing.T) {
 func FuzzPermanent(f *testing.F) {
 	f.Add("registry,k/tables/t/*")
 	f.Fuzz(func(t *testing.T, value string) {
-		x, err := directory.ParsePermanent(value)
+		var x directory.Permanent
+		var err error
+		allocs.Check(t, len(value), allocs.Default, func() { x, err = directory.ParsePermanent(value) })
 		if again, failed := directory.ParsePermanent(string(x)); err == nil && (failed != nil || again != x || len(x.Beyond(x)) > 0) {
 			t.Errorf("%q gives %q, and then %q, %v", value, x, again, failed)
 		}
