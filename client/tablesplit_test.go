@@ -38,7 +38,7 @@ func (m *model) splitLocked(keyspace string, levels, depth int) {
 		}
 		return true
 	})
-	for s.Switch(tree, names); store.Purging(parent); {
+	for s.Switch(tree, names); store.Due(parent) == 1; { // the purge is due at once, and logins later
 		store.Expire(parent, 1)
 	}
 	m.wake(keyspace)
