@@ -29,7 +29,7 @@ func Main(m *testing.M) {
 	if binaries, err = os.MkdirTemp("", "tagma-test-"); err != nil {
 		log.Fatal(err)
 	}
-	if err := os.Setenv("XDG_STATE_HOME", binaries); err != nil { // for the logins that commands save
+	if err := os.Setenv("XDG_STATE_HOME", filepath.Join(binaries, "state")); err != nil { // for the logins that commands save
 		log.Fatal(err)
 	}
 	testenv.RaiseParallelism()
