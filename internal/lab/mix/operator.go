@@ -95,7 +95,7 @@ func (r *run) program(args ...string) *exec.Cmd {
 }
 
 func (r *run) environment() []string {
-	return []string{"GOMAXPROCS=1", "TMPDIR=" + r.Dir, "XDG_STATE_HOME=" + r.Dir, "GOTRACEBACK=crash"} // the last keeps /proc/PID/fd readable
+	return []string{"GOMAXPROCS=1", "TMPDIR=" + r.Dir, "XDG_STATE_HOME=" + r.path("state"), "GOTRACEBACK=crash"} // the last keeps /proc/PID/fd readable
 }
 
 // within runs a command once, and kills it after a time.

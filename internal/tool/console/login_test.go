@@ -184,6 +184,8 @@ func (c *remote) failedLoginsAreLimited() {
 	if wrong.Code != http.StatusUnauthorized || unknown.Code != wrong.Code || unknown.Body.String() != wrong.Body.String() {
 		c.Errorf("a wrong password gives %q, and an unknown user %q", wrong.Body, unknown.Body)
 	}
+	_, err := c.cluster.Client.Login(c.Context(), kv.Root, passwordOf(kv.Root)) // disabling authentication has ended the first
+	check(c.T, err)
 	c.change(kv.Access{Do: kv.AccessDisable}) // so that logins fail without delay
 	for range 2 * attemptBurst {
 		c.try("app", "guess")

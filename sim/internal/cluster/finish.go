@@ -30,7 +30,7 @@ func (w *world) finish() {
 	}
 	w.await("accepted writes to execute", w.truth.acceptedAreExecuted)
 	w.await("leases to expire", func() bool {
-		return !slices.ContainsFunc(w.truth.spaces, func(k *keyspace) bool { return k.due() != 0 })
+		return !slices.ContainsFunc(w.truth.spaces, func(k *keyspace) bool { return k.due() != 0 && !k.awaitsOnlyLogins() })
 	})
 	caughtUp := w.caughtUp()
 	w.await("correct nodes to catch up", func() bool { return w.truth.settled && caughtUp() })

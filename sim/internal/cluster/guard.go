@@ -259,3 +259,10 @@ func (g *guard) lastOf(x *watcher) *ruleChange {
 func (g *guard) overdue(x *watcher, at millis) bool {
 	return g != nil && slices.ContainsFunc(g.changes, func(r *ruleChange) bool { return r.executed == nil && r.acknowledgedBefore(at) && r.concerns(x) })
 }
+
+// awaitsOnlyLogins reports whether a keyspace has access rules, and is next due in days, when a login ends.
+func (k *keyspace) awaitsOnlyLogins() bool {
+	s := k.w.truth.watching
+	guarded := s != nil && s.chronicles[k] != nil && s.chronicles[k].guarded
+	return guarded && k.due() > k.last.leaseClock+kv.LoginLifetime.Milliseconds()/2
+}
