@@ -180,11 +180,11 @@ func (x *v1) leaseHolder(key []byte, ttl int64) (*client.Client, leaseScope, err
 }
 
 // blamesLease reports whether a put did nothing, and could succeed with another lease: its own is
-// revoked, belongs to another shard, or has a key that the user may no longer write.
+// revoked, belongs to another shard, or has a key that the user or the client key may no longer write.
 func blamesLease(ctx context.Context, c *client.Client, needed kv.Permission, err error) bool {
 	if client.Unknown(err) {
 		return false
-	} else if errors.Is(err, kv.CodeDenied) {
+	} else if errors.Is(err, kv.CodeDenied) || errors.Is(err, kv.CodeNoRight) {
 		_, err = c.Execute(ctx, kv.Access{Do: kv.AccessCheck, Permission: needed})
 		return err == nil
 	}

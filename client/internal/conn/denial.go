@@ -9,9 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/machine"
 )
 
 // NoRight returns the error for a kv.CodeNoRight in the keyspace. It wraps that code and ErrDenied.
@@ -31,14 +29,14 @@ func (s *Keyspace) NoRight(missing kv.MissingRight) *Error {
 	e := Denied("%s lacks the right %s for %s", who, missing.Right, place)
 	e.Err = fmt.Errorf("%w: %w", ErrDenied, kv.CodeNoRight)
 	if x != nil && x.GrantsIn(s.Name).Of(missing.Prefix) < missing.Right { // or else the command would repeat outdated rights
-		e = withRemedy(e, x, protocol.Newest, s.Name, missing)
+		e = withRemedy(e, x, s.Name, missing)
 	}
 	return e
 }
 
 // withRemedy makes the next step of a denial the command that adds a missing right. That command replaces all rights
 // of the key, so it repeats the present ones. The advice stays general if a grant cannot name just this keyspace.
-func withRemedy(e *Error, x *directory.Client, version int, keyspace []byte, missing kv.MissingRight) *Error {
+func withRemedy(e *Error, x *directory.Client, keyspace []byte, missing kv.MissingRight) *Error {
 	if strings.HasSuffix(string(keyspace), "*") {
 		return e
 	}
@@ -49,9 +47,9 @@ func withRemedy(e *Error, x *directory.Client, version int, keyspace []byte, mis
 	if len(x.GrantsIn(keyspace).Prefixes) > 0 { // the operators have divided this keyspace
 		wanted.Prefix = string(missing.Prefix)
 	}
-	flags := grantFlags(x, wanted)
-	if !protocol.Has(version, protocol.Grants) {
-		flags = listFlags(x, wanted)
+	flags := listFlags(x, wanted)
+	if flags == nil {
+		flags = grantFlags(x, wanted)
 	}
 	if flags != nil {
 		e.Next = "the operators can grant it with `tagma client add " + shell.Line(append([]string{x.Key.String()}, flags...)...) + "`"
@@ -83,20 +81,18 @@ func grantFlags(x *directory.Client, wanted directory.Grant) (flags []string) {
 	return flags
 }
 
-// listFlags is grantFlags for a cluster without grants. It returns nil where one level for all keyspaces would give too much.
+// listFlags is grantFlags for a client with a list of keyspaces, and also works before `tagma upgrade`.
+// It returns nil unless one right for the whole list gives exactly what is wanted.
 func listFlags(x *directory.Client, wanted directory.Grant) []string {
 	keyspaces := x.Keyspaces
-	if len(keyspaces) > 0 && !slices.Contains(keyspaces, wanted.Keyspaces) {
+	if !slices.Contains(keyspaces, wanted.Keyspaces) {
 		keyspaces = append(slices.Clone(keyspaces), wanted.Keyspaces)
 	}
-	raisesOthers := wanted.Right > x.Rights.Level() && len(keyspaces) != 1
+	exact := wanted.Right == x.Rights.Level() || len(keyspaces) == 1
 	needsQuotes := slices.ContainsFunc(keyspaces, func(name string) bool { return strings.ContainsAny(name, ",\"\r\n") })
-	if raisesOthers || needsQuotes || len(keyspaces) == 0 || len(keyspaces) > directory.MaxPatterns {
+	if len(x.Keyspaces) == 0 || !exact || needsQuotes || len(keyspaces) > directory.MaxPatterns {
 		return nil
 	}
-	rights := x.Rights
-	if wanted.Right > machine.RightRead {
-		rights |= directory.Write
-	}
+	rights := x.Rights&^directory.Levels | directory.RightsOf(wanted.Right)
 	return []string{"--rights", strings.Join(rights.Names(), ","), "--keyspaces", strings.Join(keyspaces, ",")}
 }

@@ -21,8 +21,8 @@ func (l *loop) forbidden(k *Call) *Error {
 	if k.leave || l.s.path.IsPinned() {
 		return nil
 	}
-	key, policy := l.r.Signer.Public(), l.r.table.Policy()
-	x := policy.Client(key)
+	key := l.r.Signer.Public()
+	x := l.r.table.Policy().Client(key)
 	if x == nil {
 		return Denied("key %.16s is not a client key of this cluster: it was revoked or never added", key)
 	}
@@ -44,7 +44,7 @@ func (l *loop) forbidden(k *Call) *Error {
 	default:
 		e = Denied("client %q is read-only", x.Name)
 	}
-	return withRemedy(e, x, policy.Protocol, l.s.Name, kv.MissingRight{Right: needed})
+	return withRemedy(e, x, l.s.Name, kv.MissingRight{Right: needed})
 }
 
 // Grants returns the key's rights in the keyspace by the newest known policy. Without one, they allow everything.

@@ -74,7 +74,7 @@ var codeNames = [256]string{
 	kv.CodeLeasedKey:       "leased-key",
 	kv.CodeNotInManifest:   "not-in-manifest",
 	kv.CodeRepeatedPart:    "repeated-part",
-	kv.CodeNoRight:         "no-right",
+	kv.CodeNoRight:         "client-denied",
 	kv.CodePermanent:       "permanent",
 }
 
