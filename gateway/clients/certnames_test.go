@@ -43,7 +43,7 @@ func grantDelegate(t *testing.T, dir string) {
 	for _, file := range paths {
 		g, err := files.ReadGenesis(file)
 		check(t, err)
-		g.Identities = map[string]files.GenesisIdentity{g.Clients[0]: {Rights: []string{"read", "write", "delegate"}}}
+		g.Identities = map[string]files.GenesisIdentity{g.Clients[0]: {Rights: []string{"admin", "delegate"}}}
 		check(t, files.ReplaceFile(file, g.Encode(), 0o600))
 		if format, err := files.ReadFormat(filepath.Dir(file)); err == nil { // only nodes have one
 			key, err := files.ReadKey(filepath.Join(filepath.Dir(file), files.KeyFile))

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
@@ -96,6 +97,9 @@ func TestHeavyOneLogin(t *testing.T) {
 		if flags == nil {
 			defer checkViewStays(t, dir)()
 		}
+		g, err := files.ReadGenesis(filepath.Join(dir, "client", files.GenesisFile))
+		check(t, err)
+		commands(t, dir).Output("client", "add", g.Clients[1], "--rights", "admin,proofs") // users are changed through both gateways
 		var addresses []string
 		for _, name := range []string{"client", "client-1"} {
 			address, _ := startGateway(t, filepath.Join(dir, name), "--cert", server.CertFile, "--cert-key", server.KeyFile, "--timeout", "1m")

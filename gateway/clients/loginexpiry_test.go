@@ -87,12 +87,12 @@ func TestLoginsExpire(t *testing.T) {
 func compactsOnlyAsDelegate(t *testing.T, tagma testcluster.CLI) {
 	flags := []string{"--auto-compaction-mode", "revision", "--auto-compaction-retention", "1", "--user", "root", "--timeout", "1m"}
 	plain, delegate := filepath.Join(t.TempDir(), "plain"), filepath.Join(t.TempDir(), "delegate")
-	tagma.Output("client", "add", "--out", plain)
+	tagma.Output("client", "add", "--out", plain, "--rights", "admin")
 	_, _, said := hearGateway(t, plain, flags...)
 	if line := said.Next(); !strings.Contains(line, "delegate right") {
 		t.Errorf("without a login, the gateway logs %q", line)
 	}
-	tagma.Output("client", "add", "--out", delegate, "--rights", "read,write,delegate")
+	tagma.Output("client", "add", "--out", delegate, "--rights", "admin,delegate")
 	startGateway(t, delegate, flags...)
 	testcluster.Await(t, func() error { return tagma.Run("get", "k", "--rev", "1", "--user", "reader").Check(1, "compacted") })
 }

@@ -70,7 +70,7 @@ func TestConfinedKeysEnableAuthenticationAndCreateTables(t *testing.T) {
 	t.Parallel()
 	dir, keys := testcluster.Start(t, testcluster.Genesis(1), node.Options{}).Dir, t.TempDir()
 	for _, line := range []string{
-		"client add --keyspaces shop --out " + keys + "/shop --dir " + dir,
+		"client add --keyspaces shop --rights admin --out " + keys + "/shop --dir " + dir,
 		"client add --keyspaces crm/tables,crm/tables/* --out " + keys + "/crm --dir " + dir,
 		"user add root --keyspace shop --dir " + keys + "/shop",
 		"user grant-role root root --keyspace shop --dir " + keys + "/shop",

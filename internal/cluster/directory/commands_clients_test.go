@@ -100,6 +100,7 @@ func TestOnlyBytesLimitTheClientsOfTheNewestVersion(t *testing.T) {
 
 func FuzzPutClients(f *testing.F) {
 	f.Add(codec.Encode(hosts(0, 2)))
+	f.Add(codec.Encode(&directory.PutClients{Keys: hosts(0, 1).Keys, Grants: granted(f, 0, "a=admin", "b*:p=create").Grants}))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		var x directory.PutClients
 		var err error

@@ -84,6 +84,7 @@ var entries = append(applicationEntries(), []entry{
 	{name: "rotate", list: action, do: (*turn).rotate, most: 1},
 	{name: "resize", list: action, do: (*turn).resize, most: 1},
 	{name: "clients", list: action, do: (*turn).changeClients},
+	{name: "grants", list: action, do: (*turn).exceedGrants, most: 2},
 	{name: entryUsers, list: action, do: (*turn).changeUsers},
 	{name: entryLoginTTL, list: action, do: (*turn).expireLogin},
 	{name: entryReplay, list: action, do: (*turn).recordLogins},

@@ -58,7 +58,14 @@ func (h harness) AddKeys(ctx context.Context, k apps.Keys) (dirs []string, _ err
 	if k.ReadOnly {
 		flags = append(flags, "--read-only")
 	}
-	if k.Keyspaces != "" {
+	switch {
+	case k.Keyspaces == "" && k.ReadOnly:
+		flags = append(flags, "--rights", "proofs")
+	case k.Keyspaces == "":
+		flags = append(flags, "--rights", "write,proofs")
+	case !k.ReadOnly && t.knowsGrants(ctx): // a hostile tenant administers its own keyspaces
+		flags = append(flags, "--keyspaces", k.Keyspaces, "--rights", "admin")
+	default:
 		flags = append(flags, "--keyspaces", k.Keyspaces)
 	}
 	if k.Count > 1 {

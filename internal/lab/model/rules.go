@@ -25,7 +25,7 @@ const (
 	// of it. Histories between restores are strictly serializable.
 	Atomicity
 	// Revocation keeps revoked clients, deleted users, ended logins and destroyed nodes out, unless the operator was
-	// told.
+	// told. It also keeps a client key within its grants.
 	Revocation
 	// Watches requires that each change arrives once and in order, or that an error says how to go on.
 	Watches

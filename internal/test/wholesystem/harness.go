@@ -47,10 +47,10 @@ func (h harness) Dial(ctx context.Context, address string) (net.Conn, error) {
 func (h harness) AddKeys(ctx context.Context, k apps.Keys) (dirs []string, _ error) {
 	add := &directory.PutClients{Rights: directory.FounderRights}
 	if k.Keyspaces != "" {
-		add.Rights, add.Keyspaces = directory.Write, []string{k.Keyspaces}
+		add.Rights, add.Keyspaces = directory.AdminAt(h.cluster.Genesis.Protocol), []string{k.Keyspaces}
 	}
 	if k.ReadOnly {
-		add.Rights &^= directory.Write
+		add.Rights &^= directory.Levels
 	}
 	for range k.Count {
 		key, name := h.newKey(), h.apps.Unique(k.Prefix)

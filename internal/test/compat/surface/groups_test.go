@@ -3,6 +3,7 @@ package surface
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/compat"
@@ -20,7 +21,18 @@ func observeNewCluster(t *testing.T, tagma string) *observer {
 	o.dir += "/cluster"
 	testcluster.Attach(t, o.dir).StartAll(tagma)
 	o.awaitHealth()
+	o.grantAdmin()
 	return o
+}
+
+// grantAdmin takes the changelog's step for a cluster of several organisations, unless the program's write includes admin.
+func (o *observer) grantAdmin() {
+	if !strings.Contains(o.cli().Output("client", "add", "--help"), "--grant") {
+		return
+	}
+	var list struct{ Clients []struct{ Key string } }
+	check(o.t, json.Unmarshal([]byte(o.cli().Output(inJSON("client ls")...)), &list))
+	o.cli().Output(inJSON("client add --rights admin,proofs --wait", list.Clients[0].Key)...)
 }
 
 // observeGroups covers what the second release added.
