@@ -125,7 +125,7 @@ package client
 
 // The files, by subject:
 //
-//   - Opening a client, and its errors: client.go, directory.go, aliases.go, error.go, outcome.go, effect.go, backoff.go. Package
+//   - Opening a client, and its errors: client.go, directory.go, aliases.go, error.go, grants.go, outcome.go, effect.go, backoff.go. Package
 //     internal/conn routes and sends the requests.
 //   - What the cluster supports: limits.go, versions.go.
 //   - Keys and ranges: kv.go, complete.go, pages.go, keyorder.go, lightreads.go, stale.go, tombstones.go, space.go.

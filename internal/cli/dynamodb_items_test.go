@@ -229,7 +229,7 @@ func TestRegisteredKeyIsBlockedAndAdmittedWithoutItsFile(t *testing.T) {
 	key := regexp.MustCompile(`(?m)^batch .* ([0-9a-f]{64}) `).FindStringSubmatch(d.output("", "client ls"))[1]
 	d.output("", "client add "+key+" --read-only --keyspaces none")
 	d.expect("", "get k --dir $W/batch", exitFailed, "may not use keyspace")
-	d.expect("", "client ls --dir $W/batch", exitDone, "count only the keyspaces that this key may use")
+	d.expect("", "client ls --dir $W/batch", exitDone, "sees only itself")
 	d.expect("", "client add "+key+" --read-only", exitFailed, "add --keyspaces none to keep that")
 	d.expect("", "client add "+key+" --keyspaces default", exitFailed, "would gain the default rights write")
 	d.expect("", "get k --dir $W/batch", exitFailed, "may not use keyspace")

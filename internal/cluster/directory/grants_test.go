@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/storage"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -61,6 +62,10 @@ func FuzzGrant(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
+		allocs.Decoder(t, allocs.Default, []byte(text), func(b []byte) {
+			_, _ = directory.ParseGrant(string(b))
+			_ = codec.Decode(b, new(directory.Grant))
+		})
 		g, err := directory.ParseGrant(text)
 		if err != nil {
 			return
