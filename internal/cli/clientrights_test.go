@@ -37,7 +37,7 @@ func TestGrantsOnTheCommandLine(t *testing.T) {
 
 	const put, remedy = "put ash/1 v --keyspace reg --dir $W/ash", " --grant reg=read --grant reg:ash/=create --grant reg:ash/1=write"
 	d.output("", put)
-	d.expect("", put, exitFailed, "tagma client add "+key+remedy)
+	d.expect("", put, exitFailed, "`tagma client add "+key+remedy+"`")
 	d.output("", "client add "+key+remedy)
 	d.output("", put)
 	d.expect("", "compaction --current --keyspace reg --dir $W/plain", exitFailed, "--grant '*=write' --grant reg=admin")

@@ -14,6 +14,9 @@ import (
 var clusterCommand = regexp.MustCompile("^`tagma (recover( --yes)?|(status|doctor|events|upgrade|evidence (ls|show|export)|config (ls|set)|table (compact|delete|upgrade)|" +
 	"(node|group|keyspace|client|operator) [a-z]+)( [^`]*)?)`")
 
+// grantCommand matches the command that a denial suggests. The operators run it, with another --dir than the denied key's.
+var grantCommand = regexp.MustCompile("^`tagma client add [0-9a-f]{64} ")
+
 // quotedText matches a name in double quotes, or a suggested command. Whichever begins first hides
 // what is inside it, so a name that looks like a command is not taken for one.
 var quotedText = regexp.MustCompile(`"(\\.|[^"\\])*"|` + "`[^`]*`")
@@ -44,7 +47,8 @@ func (a *app) forThisCluster(next string) string {
 	flags := a.reachFlags()
 	return quotedText.ReplaceAllStringFunc(next, func(command string) string {
 		before, after := shell.CutFlags(strings.TrimSuffix(command, "`"))
-		if !clusterCommand.MatchString(command) || strings.Contains(before, " --dir") || strings.Contains(before, " --via") {
+		forThisKey := clusterCommand.MatchString(command) && !grantCommand.MatchString(command)
+		if !forThisKey || strings.Contains(before, " --dir") || strings.Contains(before, " --via") {
 			return command
 		}
 		return before + flags + after + "`"
