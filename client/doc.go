@@ -129,6 +129,7 @@ package client
 //     internal/conn routes and sends the requests.
 //   - What the cluster supports: limits.go, versions.go.
 //   - Keys and ranges: kv.go, complete.go, pages.go, keyorder.go, lightreads.go, stale.go, tombstones.go, space.go.
+//     keyhistory.go reads the versions of one key.
 //     streamguard.go keeps compactions from trimming a stream, and permanent.go asks whether history may be erased.
 //   - Leases, locks and time: lease.go, lock.go, clock.go, times.go, moment.go.
 //   - Watches and events: watch.go, follow.go, keyfeed.go, history.go, progress.go, events.go.

@@ -18,7 +18,7 @@ package cli
 //   - Reaching a cluster: connect.go, routing.go, store*.go.
 //   - Output: print.go, progress.go, terminal.go, nextstep.go, switchhelp.go.
 //   - Data: get.go, put.go, del*.go, txn.go, watch*.go, lease.go, lock.go, compaction.go, table*.go, dynamodb*.go,
-//     at.go, verified.go, receipt.go. A custom machine has call.go and events.go.
+//     at.go, verified.go, receipt.go, history.go, writers.go. A custom machine has call.go and events.go.
 //   - Users and client keys: access.go, authdisable.go, clients.go, clientrights.go.
 //   - Founding a cluster: plan*.go, init.go, founding.go, keygen.go, adopt.go.
 //   - Servers: start.go, identity.go, gateway.go, autocompaction.go, console.go, demo.go.

@@ -39,12 +39,12 @@ func TestHistoryCommand(t *testing.T) {
 		prints("history "+item+" $T", `\"id\":{\"S\":\"pen\"}`, "versions: 1;")
 	}
 
+	d.output("", "compaction 4") // before a write, so that the checkpoint of the receipt has it
 	d.output("", "client add --out $W/thief")
 	d.output("", "put stolen 1 --timeout 1m --dir $W/thief")
 	d.output("", "client revoke thief")
 	prints("history stolen", `put by client "thief" (`)
 
-	d.output("", "compaction 4")
 	prints("history k --receipt $W/history.json", "versions: 1; complete from revision 4 to 5; earlier versions may be missing")
 	d.output("", "get k --verified --receipt $W/key.json")
 	verify := " --dir " + d.dir + " --name ash=" + key

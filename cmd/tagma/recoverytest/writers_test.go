@@ -3,7 +3,6 @@
 package recoverytest
 
 import (
-	"fmt"
 	"reflect"
 	"testing"
 
@@ -23,6 +22,7 @@ func TestWritersSurviveMovesRestoresAndRecoveries(t *testing.T) {
 	own := directory.Ranges{{Lo: at, Hi: at + 1}}
 	c := newCluster(t, 4, func(g *client.Genesis) {
 		nodes := []int{0, 1, 2, 3}
+		g.Settings = map[string]string{"rebalance": "off"}
 		g.Groups = []files.GenesisGroup{{Nodes: nodes, Ranges: directory.Everything().Without(own)}, {ID: 1, Nodes: nodes, Ranges: own}}
 	})
 	x, key := c.client("old"), []byte("k")
@@ -43,10 +43,9 @@ func TestWritersSurviveMovesRestoresAndRecoveries(t *testing.T) {
 			t.Errorf("after %s, the history is %+v", after, got)
 		}
 	}
-	c.tagma("config set rebalance off")
 	current := c.follow("old")
 	testcluster.Until(t, "the cluster has settled", func() bool { return planner.Settled(current()) })
-	c.tagma(fmt.Sprint("keyspace move shop ", 1-min(current().Owner([]byte("shop")).ID, 1)))
+	c.tagma("keyspace move shop 0")
 	expect("a move", x.Keyspace("shop"), 3, false)
 	c.tagma("backup monday")
 	c.tagma("restore monday --keyspace shop --as copy --yes")
