@@ -29,7 +29,7 @@ type storedCluster struct {
 
 	cancelsRestore bool // a migration does, and says so
 
-	upgraded bool // a test has enabled the newest protocol, which ends the logins, and gives admin to the keys that may write
+	upgraded bool // a test has enabled the newest protocol, which ends logins and legacy-logins, and gives admin to the keys that may write
 }
 
 var storedClusters = []storedCluster{
@@ -173,6 +173,7 @@ func (s storedCluster) requireInventory(c *operated) {
 	want := slices.Collect(strings.Lines(string(recorded)))
 	if s.upgraded {
 		r.Stdout = strings.ReplaceAll(r.Stdout, " admin", "")
+		want = slices.DeleteFunc(want, func(line string) bool { return strings.HasPrefix(line, "setting legacy-logins=") })
 	}
 	got := slices.DeleteFunc(slices.Collect(strings.Lines(r.Stdout)), func(line string) bool {
 		newOperator := s.fixture == NoOperator7 && strings.HasPrefix(line, "operator ")

@@ -20,7 +20,9 @@ const refusalOfRelease = "the nodes refuse key"
 func TestUpgradeRefusesTheReleasedPrograms(t *testing.T) {
 	t.Parallel()
 	released := NewestRelease.Binary(t)
-	c := startAll(t, testcluster.NewCLI(t, released).Init(filepath.Join(t.TempDir(), "cluster"), 4, "--clients", "2"))
+	nodes, adminDir := testcluster.NewCLI(t, released).Init(filepath.Join(t.TempDir(), "cluster"), 4, "--clients", "2"), filepath.Join(t.TempDir(), "admin")
+	output(t, "", "cp", "-a", nodes.Dir, adminDir) // the release cannot read the cluster directory that this build saves after the upgrade
+	c := startAll(t, nodes)
 	dir := filepath.Join(c.Dir, "client-1")
 	old := testcluster.NewCLI(t, released, "TAGMA_DIR="+dir, "TAGMA_TIMEOUT=1h")
 	gateway := pb.NewKVClient(c.etcdGateway(released, "client-1", "default"))
@@ -40,8 +42,8 @@ func TestUpgradeRefusesTheReleasedPrograms(t *testing.T) {
 		t.Errorf("a put through the release's gateway gives %v", err)
 	}
 	backup := filepath.Join(t.TempDir(), "backup")
-	old.Expect(1, refusalOfRelease, "backup", backup, "--dir", c.Dir)
-	old.Expect(1, "", "config", "set", "login-ttl", "1h", "--dir", c.Dir, "--timeout", "3s") // it waits for an operator's key to be admitted
+	old.Expect(1, refusalOfRelease, "backup", backup, "--dir", adminDir)
+	old.Expect(1, "", "config", "set", "login-ttl", "1h", "--dir", adminDir, "--timeout", "3s") // it waits for an operator's key to be admitted
 	if _, err := os.Stat(backup); !os.IsNotExist(err) {
 		t.Errorf("the refused backup has left a directory: %v", err)
 	}
