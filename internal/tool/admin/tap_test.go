@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/transport"
 )
 
 // tap stands between one client key and the nodes of a test, and records all that the key receives, without TLS.
@@ -27,6 +28,7 @@ type tap struct {
 
 func newTap(t *testing.T, c *testcluster.Cluster, key ed25519.PrivateKey) *tap {
 	x, asClient := &tap{addresses: map[int]string{}}, tlsConfigOf(t, key)
+	asClient.NextProtos = append(asClient.NextProtos, fmt.Sprint("tagma/1+protocol=", transport.Protocol))
 	for id, n := range c.Genesis.Nodes {
 		l, err := tls.Listen("tcp", "127.0.0.1:0", tlsConfigOf(t, c.Key(fmt.Sprint("node-", id))))
 		must(t, err)
