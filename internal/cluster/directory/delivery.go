@@ -72,7 +72,8 @@ func (x *delivery) verify(c *Copy, tree Store, root wire.Digest) error {
 // withheld returns the redactions whose originals are neither among the rows nor in the copy, by the keys of those.
 func (x *delivery) withheld(c *Copy) (map[string]*redaction, error) {
 	all := map[string]*redaction{}
-	for key, r := range x.rows { //order-free: it fills a map, and there is only one error
+	for _, key := range slices.Sorted(maps.Keys(x.rows)) {
+		r := x.rows[key]
 		if !isRedaction(key) || r.Value == nil {
 			continue
 		}

@@ -108,8 +108,8 @@ func (d *Directory) updateRedactions(version uint64) {
 	if len(d.changed) == 0 || !protocol.Has(d.Protocol(), protocol.PrivatePolicies) {
 		return
 	}
-	keys := slices.Collect(maps.Keys(d.changed)) //order-free: they are sorted below
-	if d.peek(counterpart(PolicyRow)) == nil {   // the version has just come into force
+	keys := slices.Sorted(maps.Keys(d.changed))
+	if d.peek(counterpart(PolicyRow)) == nil { // the version has just come into force
 		keys = append(keys, PolicyRow, policyTailRow, extensionRow, tasksRow, stagedRow, openRestoresRow)
 		for id := range d.Head().NextGroup {
 			keys = append(keys, GroupRow(id))
