@@ -5,13 +5,18 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/kv"
 )
 
-// StandIn returns a client whose operations a function answers, one at a time. Its watches wait for ever.
+// StandIn returns a client whose operations a function answers, one at a time. A watch learns only of the revision at its start.
 func StandIn(t *testing.T, answer func(keyspace string, op []byte, read bool) (result []byte, version uint64, unordered bool)) *Client {
 	return standIn(t, clientKey, func(keyspace []byte, k *conn.Call) (out conn.Outcome) {
 		if k.Op != nil {
 			out.Result, out.Version, out.Read = answer(string(keyspace), k.Op, k.Read)
+		} else if k.Watches() {
+			if _, version, _ := answer(string(keyspace), kv.GetLimits{}.Encode(), true); version > k.After() {
+				out.Version = version
+			}
 		}
 		return out
 	})

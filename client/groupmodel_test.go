@@ -21,7 +21,7 @@ import (
 // ledgers, whose notices take random times. Between the client's calls, tellers transfer money across
 // the shards of a table, and the shards split, move and compact. Times are in milliseconds.
 //
-// A seed fixes everything but the order of the calls that the client makes at once.
+// A seed fixes everything but the table's ID, and the order of the calls that the client makes at once.
 type groupModel struct {
 	mu     sync.Mutex
 	t      *testing.T

@@ -173,8 +173,10 @@ func (x *pastTrial) watchFrom(pairs []kv.KV, cursor string) {
 	for _, pair := range x.world.balances() {
 		missing += pair.Version
 	}
+	ctx, stop := context.WithTimeout(x.Context(), time.Minute) // a lost event must fail the test
+	defer stop()
 	for resumed := 0; cursor != "" && missing > 0; resumed++ {
-		for r, err := range x.table.Watch(x.Context(), trialKeys, client.TableWatchOptions{Cursor: cursor}) {
+		for r, err := range x.table.Watch(ctx, trialKeys, client.TableWatchOptions{Cursor: cursor}) {
 			if x.refused("events", err) {
 				return
 			}
