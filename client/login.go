@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"sync"
 
@@ -152,11 +153,28 @@ func (c *Client) asRoot(ctx context.Context, password string) (*Client, error) {
 //
 // Replicas do not reveal keys, so they test a signature of that key, which logs nobody in.
 func (c *Client) HasEmptyPassword(ctx context.Context, user string) (bool, error) {
+	return c.hasPassword(ctx, user, "")
+}
+
+// ImportPassword is root's password while an import enables authentication. It follows from the client's key,
+// so the import can log in after an interruption. So can each copy of that key, until root gets another.
+func (p ControlPlane) ImportPassword() string {
+	secret := p.Client.Secret("import")
+	return hex.EncodeToString(secret[:])
+}
+
+// HasImportPassword reports whether root still has the ImportPassword, as after an import by v0.8.
+// Authentication must be enabled. It logs nobody in.
+func (p ControlPlane) HasImportPassword(ctx context.Context) (bool, error) {
+	return p.Client.hasPassword(ctx, kv.Root, p.ImportPassword())
+}
+
+func (c *Client) hasPassword(ctx context.Context, user, password string) (bool, error) {
 	c = c.As("")
 	x := credential{user: user}
 	reply, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.LoginSalt, User: user})
 	if err == nil {
-		x.key, err = keyOf(ctx, user, "", reply.Salt)
+		x.key, err = keyOf(ctx, user, password, reply.Salt)
 	}
 	if err == nil {
 		_, err = follow(c, func(c *Client) (kv.Result, error) {

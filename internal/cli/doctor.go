@@ -64,7 +64,8 @@ Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 }
 
 func (a *app) collectFacts(ctx context.Context, v clusterView) (_ doctor.Facts, err error) {
-	src := doctor.Source{Conn: v.conn, Directory: v.Snapshot, User: a.user, Keyspace: a.keyspace, Timeout: a.timeout}
+	src := doctor.Source{Conn: v.conn, Directory: v.Snapshot, User: a.user, Keyspace: a.keyspace, Timeout: a.timeout,
+		TestsPasswords: true}
 	if key, err := a.keys("").OperatorSigner(v.Head); err == nil && !key.InAgent() {
 		src.OperatorKeyFile = filepath.Join(a.keys("").OperatorDir(), client.KeyFile)
 	}

@@ -81,6 +81,7 @@ type Source struct {
 	Timeout   time.Duration // of each query
 
 	OperatorKeyFile string // the private key of an operator, if the examined directory has one
+	TestsPasswords  bool   // see ImportedRoot; too slow, and too noisy in audit logs, for a caller that polls
 }
 
 // Collect queries the cluster. It works without a quorum, and leaves out what it cannot get.
@@ -131,6 +132,9 @@ func Collect(ctx context.Context, src Source) Facts {
 	parents := tableParents(src, listed, f.Status.Restores)
 	listing.Go(func() { f.Security.OpenTables = findOpenTables(ctx, src, parents) })
 	listing.Go(func() { f.Security.WaitingTables = findWaitingTables(ctx, src, parents) })
+	if src.TestsPasswords {
+		listing.Go(func() { f.Security.ImportedRoots = findImportedRoots(ctx, src.Client, keyspaces, f.Status.Restores) })
+	}
 	f.Histories = health.Each(keyspaces, func(k health.Keyspace) History {
 		c := src.Client.Keyspace(k.Name).As(src.User)
 		h, err := readHistory(func(op kv.Op) (kv.Result, error) { return c.Execute(ctx, op) })

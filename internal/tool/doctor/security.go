@@ -28,6 +28,8 @@ type Security struct {
 	OpenTables []OpenTables `json:"open_tables,omitempty"` // by keyspace
 
 	WaitingTables []WaitingTables `json:"waiting_tables,omitempty"` // by keyspace
+
+	ImportedRoots []ImportedRoot `json:"imported_roots,omitempty"`
 }
 
 func securityOf(src Source, audits map[int]control.Audit) Security {
@@ -77,6 +79,7 @@ func (e *examination) security() string {
 	x := e.Security
 	e.openTables()
 	e.waitingTables()
+	e.importedRoots()
 	if e.Demo {
 		return "the production checklist does not apply to a demo cluster"
 	}
@@ -97,7 +100,7 @@ func (e *examination) security() string {
 	}
 	e.admins()
 	if x.EndlessLogins {
-		e.found(Note, e.command("config set login-ttl DURATION")+"  # ends the present logins", "users' logins never expire")
+		e.found(Note, e.command("config set login-ttl DURATION")+"  # ends the present logins", "users' logins never expire while they are in use")
 	}
 	if x.LegacyLogins {
 		e.found(Note, e.command("config set legacy-logins off --propose FILE")+"  # submitting it ends the present logins", "legacy logins are accepted, and can be replayed")

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"slices"
 
@@ -37,19 +36,12 @@ func (im *Importer) AuthReport() *AuthReport { return im.authReport }
 // tells a later run that the accounts are an import's, and not the keyspace's own.
 const importRole = "tagma:unfinished-import"
 
-// rootPassword is what root gets: the source's, or else interimPassword.
+// rootPassword is what root gets at first: the source's, or else one for dropImportPassword to replace.
 func (im *Importer) rootPassword() string {
 	if im.Auth.User == kv.Root && im.Auth.Password != "" {
 		return im.Auth.Password
 	}
-	return im.interimPassword()
-}
-
-// interimPassword follows from the client's key, which can thus log in after an interruption.
-// So can each copy of that key, until dropInterimPassword.
-func (im *Importer) interimPassword() string {
-	secret := im.target.Secret("import")
-	return hex.EncodeToString(secret[:])
+	return im.target.ControlPlane().ImportPassword()
 }
 
 // resumeLogin logs in as root if an earlier run has enabled authentication.
@@ -69,7 +61,7 @@ func (im *Importer) resumeLogin(ctx context.Context, s *Snapshot) error {
 		return err
 	}
 	if err = im.login(ctx); errors.Is(err, kv.CodeLoginFailed) {
-		return advice.Refuse("log in and pass --user; to continue an import that another client key began, run `tagma keyspace reset-access` first",
+		return advice.Refuse("log in and pass --user; to continue an import whose login you lack, run `tagma keyspace reset-access` first",
 			"the keyspace requires authentication")
 	}
 	return err
@@ -112,6 +104,9 @@ func (im *Importer) restoreAccess(ctx context.Context, s *Snapshot) error {
 		ops, err := im.planAccounts(ctx, source, report)
 		if err == nil && !complete {
 			err = im.createAccounts(ctx, slices.Concat(startOver(users, roles), ops), report.Enabled)
+		}
+		if err == nil && report.Enabled {
+			err = im.incomplete(im.dropImportPassword(ctx))
 		}
 		if err != nil {
 			return err
@@ -194,18 +189,14 @@ func (im *Importer) finishAccess(ctx context.Context) error {
 	if !im.marked {
 		return nil
 	}
-	if err := im.dropInterimPassword(ctx); err != nil {
-		return im.incomplete(err)
-	}
 	return im.execute(ctx, kv.Access{Do: kv.RoleDelete, Role: importRole}, kv.CodeRoleNotFound)
 }
 
-// dropInterimPassword gives root a password that nobody knows, so that only the import's login can act for root.
-func (im *Importer) dropInterimPassword(ctx context.Context) error {
-	if !im.authReport.Enabled {
-		return nil
-	}
-	if _, err := im.target.Login(ctx, kv.Root, im.interimPassword()); errors.Is(err, kv.CodeLoginFailed) {
+// dropImportPassword gives root a password that nobody knows, so that only the import's login can act for root.
+// By now a login has been saved once, so it is unlikely that the next one cannot be.
+func (im *Importer) dropImportPassword(ctx context.Context) error {
+	_, err := im.target.Login(ctx, kv.Root, im.target.ControlPlane().ImportPassword())
+	if errors.Is(err, kv.CodeLoginFailed) {
 		return nil // root has another one already
 	} else if err != nil {
 		return err
