@@ -51,8 +51,8 @@ type TableOptions struct {
 // Unless the layout gives a number, a table that grows starts with one shard for each group,
 // at most [DefaultShards], or with fewer if they load the nodes as evenly. A fixed table has DefaultShards.
 //
-// It needs the write right without a prefix, or admin for a RootPassword. If it is interrupted, repeat
-// it with the same password, or roll it back with [Client.DeleteTable], which needs admin.
+// It needs the write right without a prefix, or admin for a RootPassword, which a permanent keyspace refuses.
+// If it is interrupted, repeat it with the same password, or roll it back with [Client.DeleteTable], which needs admin.
 func (c *Client) CreateTable(ctx context.Context, name string, o TableOptions) (*Table, error) {
 	return c.createTable(ctx, name, o, growingFormat)
 }
@@ -121,7 +121,7 @@ func (c *Client) createTable(ctx context.Context, name string, o TableOptions, f
 func prepareCreation(ctx context.Context, home *Client, o TableOptions, unfinished bool) error {
 	protected := o.RootPassword != ""
 	if protected {
-		if err := home.ControlPlane().RequireAdmin(ctx); err != nil {
+		if err := home.ControlPlane().RequireErase(ctx); err != nil { // a permanent keyspace cannot enable authentication
 			return err
 		}
 	}

@@ -117,8 +117,9 @@ var texts = [codes]string{
 	CodeNotInManifest: "kv: the transaction's manifest names another client, keyspace or part",
 	CodeRepeatedPart:  "kv: the transaction was already prepared or cancelled in this keyspace",
 
-	CodeNoRight:   "kv: the client key has not been granted the right to do this",
-	CodePermanent: "kv: the keyspace is permanent, so it keeps its history and its tables, and no lease ends a key that had none",
+	CodeNoRight: "kv: the client key has not been granted the right to do this",
+	CodePermanent: "kv: the keyspace is permanent, so it keeps its history and its tables, no lease ends a key that had none, " +
+		"and authentication cannot be enabled",
 
 	CodeTooManyLogins: "kv: the user has 8,192 logins with this client key",
 }

@@ -125,6 +125,17 @@ func TestLeaseEndsNoPermanentKeyThatHadNone(t *testing.T) {
 	k.answers(kv.CodePermanent, putLeased("entry"), kv.Put{Key: []byte("entry"), Lease: 1, IgnoreValue: true})
 }
 
+func TestPermanentKeyspaceKeepsAuthenticationButEnablesNone(t *testing.T) {
+	k, enable := tableKeyspace(t, "k"), kv.Access{Do: kv.AccessEnable}
+	asRoot := func(op kv.Op) kv.Op { return kv.As{User: kv.Root, Salt: kv.DelegatedSalt(), Op: op} }
+	k.call.Delegate = true
+	k.answers(kv.CodeOK, kv.Access{Do: kv.UserAdd, User: kv.Root}, kv.Access{Do: kv.UserGrant, User: kv.Root, Role: kv.Root}, enable)
+	k.call.Permanent = true
+	k.answers(kv.CodeOK, asRoot(enable), asRoot(kv.Access{Do: kv.RoleAdd, Role: "reader"}), asRoot(kv.Access{Do: kv.AccessDisable}))
+	k.answers(kv.CodePermanent, enable, asRoot(enable))
+	k.answers(kv.CodeOK, readKey("entry"))
+}
+
 // A part is judged when it is prepared. Its commit cannot fail [I20], even if the keyspace has become permanent.
 func TestPartObeysTheRulesOfADescriptor(t *testing.T) {
 	const now, home = 1000, "k/tables/t/"

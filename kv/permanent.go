@@ -5,6 +5,7 @@ package kv
 //   - It refuses the operations that delete history, and those that skip revisions, because enough gaps merge (gap.go).
 //   - A shard keeps its history for ever, whatever its period (retention.go).
 //   - The descriptor of a table, and its entry in the index, stay as they are (definition.go).
+//   - Nobody enables authentication (users.go), because root could then keep every reader out.
 //
 // Puts and deletes remain, for a key with write. They add a version that names its writer.
 

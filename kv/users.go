@@ -180,6 +180,9 @@ func (s *store) enable(on bool) Code {
 	if on == s.enabled {
 		return CodeOK
 	}
+	if on && s.permanent {
+		return CodePermanent
+	}
 	if root, ok := readUser(s.rows, Root); on && (!ok || root.Key == auth.PublicKey{} && !s.delegate) {
 		return CodeNoRoot
 	} else if on && !root.has(Root) {

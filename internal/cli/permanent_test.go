@@ -29,6 +29,9 @@ func TestPermanentKeyspace(t *testing.T) {
 		"keyspace delete default --yes", "restore " + backup + " --keyspace default --yes", "restore " + backup + " --table t --yes"} {
 		c.expect("", command, exitFailed, "is permanent")
 	}
+	c.expect("password\n", "table create protected --auth", exitFailed, "is permanent")
+	c.expect("", "get protected --keyspace default/tables", exitDone, "")
+	c.expect("", "auth enable --table t", exitFailed, "is permanent")
 	c.expectHistory("t", "forever, because it is permanent")
 	c.expect("", "get k --rev 2", exitDone, "k 1")
 	c.ok("", "defrag")

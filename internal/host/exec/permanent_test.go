@@ -41,7 +41,7 @@ func (x *table) requireEntry(keyspace []byte, entry kv.KV) {
 	}
 }
 
-// The hostile key has admin, and sends every kind of operation. It can add versions, and can require a login until the operators reset that.
+// The hostile key has admin, and sends every kind of operation. It can only add versions.
 func TestNoOperationErasesAPermanentEntry(t *testing.T) {
 	x, entries := newTable(t, 0, 0), map[string][]kv.KV{}
 	keyspaces := [][]byte{[]byte("k"), x.root}
@@ -61,7 +61,10 @@ func TestNoOperationErasesAPermanentEntry(t *testing.T) {
 	for _, keyspace := range keyspaces {
 		x.expect(kv.CodeOK, keyspace, kv.Put{Key: []byte("entry0"), Value: []byte("forged")})
 		now := x.expect(kv.CodeOK, keyspace, kv.DeleteRange{Interval: kv.Prefix([]byte("entry"))}).Revision
-		for _, op := range []kv.Op{kv.Compact{Revision: now}, kv.Drop{}, kv.Skip{Revision: now + 9}, kv.Replay{Revision: now + 9}, kv.CheckErase()} {
+		x.expect(kv.CodeOK, keyspace, kv.Access{Do: kv.UserAdd, User: kv.Root, Secret: kv.Secret{Key: x.client.Public()}})
+		x.expect(kv.CodeOK, keyspace, kv.Access{Do: kv.UserGrant, User: kv.Root, Role: kv.Root})
+		for _, op := range []kv.Op{kv.Compact{Revision: now}, kv.Drop{}, kv.Skip{Revision: now + 9}, kv.Replay{Revision: now + 9},
+			kv.CheckErase(), kv.Access{Do: kv.AccessEnable}} {
 			x.expect(kv.CodePermanent, keyspace, op)
 			x.expect(kv.CodePermanent, keyspace, kv.As{User: kv.Root, Op: op})
 		}
@@ -77,10 +80,6 @@ func TestNoOperationErasesAPermanentEntry(t *testing.T) {
 	x.batch(x.rollback(1))
 
 	for _, keyspace := range keyspaces {
-		o := x.Control().Orders
-		o.Number, o.Task = o.Number+1, directory.Task{Number: o.Task.Number + 1, Kind: directory.ResetAccess, Keyspace: keyspace}
-		x.witness(control.TopicOrders, o.Number, &o)
-		x.batch()
 		for _, entry := range entries[string(keyspace)] {
 			x.requireEntry(keyspace, entry)
 		}
