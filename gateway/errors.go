@@ -47,10 +47,25 @@ var refusals = map[kv.Code]error{
 	kv.CodeNeedsRoot:       rpctypes.ErrGRPCInvalidAuthMgmt,
 }
 
+// withoutGrants replaces the next step of a denial of the gateway's client key. That repeats all rights
+// of the key, and so names the keyspaces of other tenants, even to a caller who has not logged in.
+func withoutGrants(err error) error {
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok || !errors.Is(err, client.ErrDenied) {
+		return err
+	}
+	next := "the operators can grant that to the gateway's client key; see `tagma client ls` and `tagma help client add`"
+	if client.Unknown(err) {
+		next = "it may have taken effect, so retry only what is safe to run twice; " + next
+	}
+	return &client.Error{Outcome: e.Outcome, Cause: e.Cause, Next: next, Err: err}
+}
+
 // asStatus is what a client of etcd is told instead of err.
 func asStatus(ctx context.Context, err error) error {
 	var code kv.Code
 	var e *client.Error
+	err = withoutGrants(err)
 	switch {
 	case err == nil:
 		return nil
@@ -190,7 +205,7 @@ func (x *v1) describe(err error) (int, v1Error) {
 	}
 	text := err.Error()
 	var e *client.Error
-	if errors.As(err, &e) {
+	if errors.As(withoutGrants(err), &e) {
 		text, next = e.Cause, e.Next
 	}
 	var refused kv.Code

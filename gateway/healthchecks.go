@@ -25,7 +25,7 @@ func handleHealth(mux *http.ServeMux, own *tls.Config, health func(ctx context.C
 		query := r.URL.Query()
 		err := health(r.Context(), query.Get("serializable") == "true", !slices.Contains(query["exclude"], pb.AlarmType_NOSPACE.String()))
 		if err != nil {
-			tell(w, http.StatusServiceUnavailable, map[string]string{"health": "false", "reason": err.Error()})
+			tell(w, http.StatusServiceUnavailable, map[string]string{"health": "false", "reason": withoutGrants(err).Error()})
 			return
 		}
 		tell(w, http.StatusOK, map[string]string{"health": "true", "reason": ""})
@@ -80,7 +80,7 @@ func runChecks(w http.ResponseWriter, r *http.Request, checks ...healthCheck) {
 		}
 		if err != nil {
 			failed = true
-			fmt.Fprintf(&results, "[-]%s failed: %v\n", c.name, err)
+			fmt.Fprintf(&results, "[-]%s failed: %v\n", c.name, withoutGrants(err))
 		} else {
 			fmt.Fprintf(&results, "[+]%s ok\n", c.name)
 		}

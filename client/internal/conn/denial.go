@@ -36,6 +36,7 @@ func (s *Keyspace) NoRight(missing kv.MissingRight) *Error {
 
 // withRemedy makes the next step of a denial the command that adds a missing right. That command replaces all rights
 // of the key, so it repeats the present ones. The advice stays general if a grant cannot name just this keyspace.
+// Only the next step may name other rights, because a gateway shows the cause to its callers.
 func withRemedy(e *Error, x *directory.Client, keyspace []byte, missing kv.MissingRight) *Error {
 	if strings.HasSuffix(string(keyspace), "*") {
 		return e

@@ -2,7 +2,6 @@ package conn
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -38,7 +37,7 @@ func (l *loop) forbidden(k *Call) *Error {
 	case granted >= needed:
 		return nil
 	case granted == machine.NoRight:
-		e = Denied("client %q may not use keyspace %q, only %q", x.Name, l.s.Name, strings.Join(x.Places(), ", "))
+		e = Denied("client %q may not use keyspace %q", x.Name, l.s.Name)
 	case x.Has(directory.Create):
 		e = Denied("client %q is read-only in keyspace %q", x.Name, l.s.Name)
 	default:

@@ -70,7 +70,8 @@ func TestKeyWithPrefixes(t *testing.T) {
 	a.checkWatches(conn)
 }
 
-// checkDenials requires that every API names the command which grants a missing right.
+// checkDenials requires that the key's holder is told the command which grants a missing right. Whoever has its
+// DynamoDB credentials counts as that. Other callers of its gateway learn the missing right, and none of the present ones.
 func (a apis) checkDenials(conn *grpc.ClientConn) {
 	ctx, present := a.Context(), fmt.Sprintf("tagma client add %s --grant s000:a/=create --grant s000:c/=write --grant ", a.thief.Client.Key)
 	names := func(text, grant string) {
@@ -99,13 +100,25 @@ func (a apis) checkDenials(conn *grpc.ClientConn) {
 		denied(err, "s000:b/=read")
 	}
 
+	discreet := func(text, cause string) {
+		a.Helper()
+		if !strings.Contains(text, cause) || strings.Contains(text, "s000:c/") {
+			a.Errorf("%q must say %q, and name no grant", text, cause)
+		}
+	}
 	_, err = pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("b/1")})
-	if names(status.Convert(err).Message(), "s000:b/1=read"); status.Code(err) != codes.PermissionDenied {
+	if discreet(status.Convert(err).Message(), `lacks the right read for "b/1"`); status.Code(err) != codes.PermissionDenied {
 		a.Errorf("etcd's API answers with %v", err)
 	}
 	code, body := a.do(a.request(ctx, http.MethodGet, "/v1/keys/b/1?table="+plainTable, ""))
-	if names(string(body), "'s000/tables/plain/*:b/1=read'"); code != http.StatusForbidden {
+	if discreet(string(body), "lacks the right read"); code != http.StatusForbidden {
 		a.Errorf("/v1 answers with %d", code)
+	}
+	stranger := a.serve(a.stolen.Keyspace(a.other))
+	defer stranger.close()
+	for _, path := range []string{"/v1/keys/k", "/health", "/readyz"} {
+		_, body = stranger.do(stranger.request(ctx, http.MethodGet, path, ""))
+		discreet(string(body), "may not use keyspace")
 	}
 	_, body = a.dynamo("Scan", fmt.Sprintf(`{"TableName":%q}`, dynamoTable))
 	if names(string(body), "'s000/tables/items/*"); !strings.Contains(string(body), "AccessDeniedException") {
