@@ -23,12 +23,16 @@ type kind struct {
 // A test fails unless every operation is listed.
 var kinds = []kind{
 	{"Put", func(t *Thief) kv.Op { return t.Put() }},
-	{"Range", func(t *Thief) kv.Op { return t.Range() }},
+	{"Range", func(t *Thief) kv.Op {
+		op := t.Range()
+		op.Part = t.Flip()
+		return op
+	}},
 	{"DeleteRange", func(t *Thief) kv.Op { return t.Delete() }},
 	{"Txn", func(t *Thief) kv.Op { return t.Txn() }},
 	{"Compact", func(t *Thief) kv.Op { return kv.Compact{Revision: t.Revision()} }},
 	{"Sweep", func(t *Thief) kv.Op { return kv.Sweep{Defragment: t.Flip()} }},
-	{"Drop", func(t *Thief) kv.Op { return kv.Drop{Lock: t.Flip()} }},
+	{"Drop", func(t *Thief) kv.Op { return kv.Drop{Revision: Pick(t, 0, t.Revision()), Lock: t.Flip()} }},
 	{"Skip", func(t *Thief) kv.Op { return kv.Skip{Revision: t.Revision() << 16} }},
 	{"Replay", (*Thief).replay},
 	{"Changes", func(t *Thief) kv.Op { return t.changes() }},
@@ -36,27 +40,35 @@ var kinds = []kind{
 	{"ChangeLog", func(t *Thief) kv.Op {
 		return kv.ChangeLog{Keys: t.Interval(), From: kv.Position{Revision: 1}, To: t.Revision(), Count: 100, Bytes: 1 << 20, Writers: t.Flip()}
 	}},
-	{"Versions", func(t *Thief) kv.Op { return kv.Versions{Key: t.Key(), Revision: Pick(t, 0, t.Revision())} }},
-	{"GetHistory", func(t *Thief) kv.Op { return kv.GetHistory{Revisions: []int64{t.Revision()}} }},
+	{"Versions", func(t *Thief) kv.Op {
+		first := kv.Versions{Key: t.Key(), Revision: Pick(t, 0, t.Revision())}
+		return Pick(t, first, first, kv.Versions{Key: first.Key, From: t.position()})
+	}},
+	{"GetHistory", func(t *Thief) kv.Op {
+		return kv.GetHistory{At: t.second(), Revisions: []int64{t.Revision()}, Final: t.Flip()}
+	}},
 	{"GetLimits", func(*Thief) kv.Op { return kv.GetLimits{} }},
 
 	{"Grant", (*Thief).grant},
 	{"Revoke", func(t *Thief) kv.Op { return kv.Revoke{ID: t.Lease()} }},
 	{"KeepAlive", func(t *Thief) kv.Op { return kv.KeepAlive{ID: t.Lease()} }},
 	{"TimeToLive", func(t *Thief) kv.Op { return kv.TimeToLive{ID: t.Lease(), Keys: t.Flip()} }},
-	{"Leases", func(*Thief) kv.Op { return kv.Leases{} }},
-	{"LeaseKeys", func(t *Thief) kv.Op { return kv.LeaseKeys{ID: t.Lease()} }},
+	{"Leases", func(t *Thief) kv.Op { return kv.Leases{After: t.Lease() - 1} }},
+	{"LeaseKeys", func(t *Thief) kv.Op { return kv.LeaseKeys{ID: t.Lease(), From: Pick(t, nil, t.Key())} }},
 	{"TableLease", func(t *Thief) kv.Op {
 		op := Pick[kv.Op](t, t.grant(), kv.Revoke{ID: t.Lease()}, kv.KeepAlive{ID: t.Lease()}, kv.TimeToLive{ID: t.Lease(), Keys: true})
-		return kv.TableLease{Op: op, Copy: t.Flip(), Origin: uint8(t.IntN(2))}
+		return kv.TableLease{Op: op, Route: t.Uint64(), Copy: t.Flip(), Origin: uint8(t.IntN(2))}
 	}},
 
 	{"Access", (*Thief).access},
-	{"As", func(t *Thief) kv.Op { return kv.As{User: kv.Root, Op: Pick[kv.Op](t, t.Txn(), t.access())} }},
+	{"As", func(t *Thief) kv.Op {
+		salt := Pick(t, [16]byte{}, kv.DelegatedSalt(), loginSecret)
+		return kv.As{User: kv.Root, Salt: salt, Op: Pick[kv.Op](t, t.Txn(), t.access())}
+	}},
 	{"ShareLogin", func(t *Thief) kv.Op { return kv.ShareLogin{Key: t.Client.Key} }},
 	{"TokenLogin", func(t *Thief) kv.Op { return kv.TokenLogin{Key: t.Client.Key} }},
 	{"LoginChallenge", func(*Thief) kv.Op { return kv.LoginChallenge{} }},
-	{"SingleUseLogin", func(*Thief) kv.Op { return kv.SingleUseLogin{User: kv.Root, Challenge: [16]byte{1}} }},
+	{"SingleUseLogin", (*Thief).login},
 
 	{"InitShard", (*Thief).initShard},
 	{"GetShard", func(*Thief) kv.Op { return kv.GetShard{} }},
@@ -65,7 +77,9 @@ var kinds = []kind{
 	{"InShard", func(t *Thief) kv.Op {
 		return Pick(t, kv.InShard{Op: t.Txn()}, kv.InShard{Op: Pick[kv.Op](t, t.access(), kv.Drop{}), EvenIfSplit: true})
 	}},
-	{"Scan", func(t *Thief) kv.Op { return kv.Scan{Op: Pick[kv.Op](t, t.Range(), kv.Barrier{Keys: t.Interval()})} }},
+	{"Scan", func(t *Thief) kv.Op {
+		return kv.Scan{Op: Pick[kv.Op](t, t.Range(), kv.Barrier{Keys: t.Interval()}), Ticket: t.Int64N(2)}
+	}},
 
 	{"Prepare", func(t *Thief) kv.Op {
 		return kv.Prepare{Part: t.FlatTxn(), Ticket: uint64(t.IntN(2)), MustHold: t.Flip()} // Draw adds the manifest
@@ -125,13 +139,42 @@ func (t *Thief) Put() kv.Put {
 
 // Range returns a read of the present or the past.
 func (t *Thief) Range() kv.Range {
-	return kv.Range{Interval: t.Interval(), Revision: Pick(t, 0, t.Revision()), Limit: int64(t.IntN(3)), Descending: t.Flip(),
-		SortBy: Pick(t, kv.TargetKey, kv.TargetKey, kv.TargetValue), KeysOnly: t.IntN(4) == 0, CountOnly: t.IntN(4) == 0}
+	op := kv.Range{Interval: t.Interval(), Revision: Pick(t, 0, t.Revision()), Limit: int64(t.IntN(3)), Descending: t.Flip(),
+		SortBy: Pick(t, kv.TargetKey, kv.TargetKey, kv.TargetValue), KeysOnly: t.IntN(4) == 0, CountOnly: t.IntN(4) == 0, NoCount: t.Flip()}
+	if op.Revision > 0 && t.Flip() {
+		op.Before = t.second()
+	}
+	if t.IntN(8) == 0 {
+		op.MinMod, op.MaxMod, op.MinCreate, op.MaxCreate = 1, t.Revision(), 1, t.Revision()
+	}
+	return op
+}
+
+// second returns a time shortly before that of the draw.
+func (t *Thief) second() int64 { return max(t.now/1000-t.Int64N(3), 1) }
+
+func (t *Thief) position() kv.Position {
+	return kv.Position{Revision: t.Revision(), Sub: uint32(t.IntN(4) / 3)}
+}
+
+// loginSecret is the one with which the thief tries to log in, and then to act for root.
+var loginSecret = [16]byte{1}
+
+// login has a wrong signature, because the thief knows no password or token.
+func (t *Thief) login() kv.Op {
+	op := kv.SingleUseLogin{User: kv.Root, Challenge: [16]byte{1}}
+	if t.Flip() {
+		op.User, op.Token = "", t.Client.Key
+	}
+	if t.Flip() {
+		op.Hash, op.Previous = kv.HashLogin(loginSecret), kv.HashLogin([16]byte{})
+	}
+	return op
 }
 
 // Delete returns one of any interval.
 func (t *Thief) Delete() kv.DeleteRange {
-	return kv.DeleteRange{Interval: t.Interval(), PrevKV: t.Flip()}
+	return kv.DeleteRange{Interval: t.Interval(), PrevKV: t.Flip(), Expired: t.Flip()}
 }
 
 func (t *Thief) oneKey() kv.Interval { return kv.Key(t.Key()) }
@@ -172,7 +215,7 @@ func (t *Thief) FlatTxn() kv.Txn {
 }
 
 func (t *Thief) changes() kv.Changes {
-	return kv.Changes{From: kv.Position{Revision: t.Revision()}, To: t.Revision(), PrevKV: t.Flip()}
+	return kv.Changes{From: t.position(), To: Pick(t, t.Revision(), t.Revision(), 0), PrevKV: t.Flip(), Writers: t.Flip()}
 }
 
 func (t *Thief) grant() kv.Op { return kv.Grant{ID: t.Lease(), TTL: LeaseTTL} }

@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -60,6 +61,37 @@ func TestEveryOperationHasJoined(t *testing.T) {
 	}
 	if verbs <= int(kv.LogoutAll) {
 		t.Errorf("only %d verbs are drawn", verbs)
+	}
+}
+
+// noteFields records, for each field of the operations within a value, whether it has ever been set.
+func noteFields(v reflect.Value, set map[string]bool) {
+	if v.Kind() == reflect.Interface && !v.IsNil() {
+		noteFields(v.Elem(), set)
+	}
+	if v.Kind() != reflect.Struct || !v.Type().Implements(reflect.TypeFor[kv.Op]()) {
+		return
+	}
+	for field, value := range v.Fields() {
+		name := v.Type().Name() + "." + field.Name
+		set[name] = set[name] || !value.IsZero()
+		noteFields(value, set)
+	}
+}
+
+// A new option of an old operation can read or change as much as a new operation.
+func TestEveryOptionHasJoined(t *testing.T) {
+	x, set := New(1, auth.PublicKey{1}, []string{"*"}, []string{"k", "k/tables/t/abcdefghijkl-0"}), map[string]bool{}
+	x.Victims("k", 0)
+	for i := range 100 * Kinds() {
+		for _, r := range x.Draw(i, 1e12) {
+			noteFields(reflect.ValueOf(r.Op), set)
+		}
+	}
+	for name, drawn := range set {
+		if !drawn && !strings.HasSuffix(name, ".Signature") { // the thief can make no valid one
+			t.Errorf("a stolen key never sets kv.%s; draw it in draws.go", name)
+		}
 	}
 }
 
