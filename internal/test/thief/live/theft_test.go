@@ -48,12 +48,14 @@ func TestStolenKeyStaysWithinItsGrants(t *testing.T) {
 				edit = chosen[seed]
 			}
 			s := newScene(t, cluster, seed, edit)
+			undo := s.prepareUndo()
 			for way, count := range s.attack() {
 				if seed == 0 && count == 0 {
 					t.Errorf("%s has shown the thief nothing, although it may read everything", way)
 				}
 			}
 			s.checkGrants()
+			undo.check()
 		})
 	}
 }
