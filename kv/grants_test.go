@@ -1,11 +1,13 @@
 package kv_test
 
 import (
+	"fmt"
 	"reflect"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -47,6 +49,7 @@ func TestGrantsAllowAndName(t *testing.T) {
 		{read("b", "d"), lacks(machine.RightRead, "")},
 		{kv.Changes{From: kv.Position{Revision: 2}, To: 1}, nil},
 		{kv.Changes{From: kv.Position{Revision: 1}, To: 1}, lacks(machine.RightRead, "")},
+		{kv.Queue{Ticket: 1, Writes: [][]byte{[]byte("b1")}, Bar: true}, lacks(machine.RightCreate, "b1")},
 		{kv.CheckAdmin(), lacks(machine.RightAdmin, "")},
 	} {
 		writes := rows.writes
@@ -66,5 +69,28 @@ func TestGrantsAllowAndName(t *testing.T) {
 		if _, _, ok := (kv.Machine{}).ChangeSource().Authorize(rows, watch, ranges, false); ok != want {
 			t.Errorf("a subscription with %s opens: %t", key, ok)
 		}
+	}
+}
+
+func TestCreatePutsAKeyWhoseDeleteIsPending(t *testing.T) {
+	k := tableKeyspace(t, "k")
+	for i := range 2100 { // more than one operation deletes directly
+		k.answers(kv.CodeOK, putText(fmt.Sprintf("k%04d", i), ""))
+	}
+	k.answers(kv.CodeOK, kv.DeleteRange{Interval: everything})
+	k.with(machine.RightCreate, "").answers(kv.CodeOK, putText("k2099", ""))
+	k.answers(kv.CodeNoRight, putText("k2099", ""))
+}
+
+// The log does not say that the put was refused, and the key that made it fail is lost.
+func TestRecoveryDoesNotLetCreateReplaceALostKey(t *testing.T) {
+	r := newMendRows()
+	r.do(putText("k1", "entry"), 1)
+	rest, m := r.without([]loss.Span{{Lo: []byte{2}, Hi: []byte{4}}}, 2, func([]byte) bool { return false }) // all versions and changes
+	call := mendCall(putText("k1", "forged"), 2)
+	call.Grants = machine.Grants{Limited: true, All: machine.RightCreate}
+	m.Repeat(rest, call, func() []byte { return kv.Machine{}.Execute(rest, call) })
+	if listed := listsKey(m.Finish(rest), "k1"); !listed || len(rest.pairs(2)) != 0 {
+		t.Errorf("the keyspace has %+v, and the key is listed as lost: %t", rest.pairs(2), listed)
 	}
 }
