@@ -266,3 +266,34 @@ func TestADelegateNeedsNoLogin(t *testing.T) {
 	g.must("", readerGet, kv.As{User: "reader", Salt: kv.DelegatedSalt(), Op: readerGet.Op})
 	g.want(kv.CodeNotLoggedIn, readerWith(1, readerGet.Op)) // a gateway's ended token
 }
+
+func TestATokenNeitherTakesOverNorReplacesALogin(t *testing.T) {
+	g := newBound(t)
+	g.shareToken(1, "token")
+	g.wantLogin(kv.CodeOK, "token", 2)
+	g.fillLogins(2, 100_000, kv.MaxLogins-2)
+	g.wantLogin(kv.CodeOK, "token", 1) // it still counts as a login with the password
+	g.wantLogin(kv.CodeOK, "token", 3)
+
+	g.now += time.Hour.Milliseconds() // all are abandoned
+	g.shareToken(1, "token 2")
+	g.wantLogin(kv.CodeTooManyLogins, "token 2", 4)
+}
+
+func TestALoginByTokenOutlastsTheWeekOfItsSource(t *testing.T) {
+	g := newBound(t)
+	g.shareToken(1, "token")
+	g.wantLogin(kv.CodeOK, "token", 2)
+	g.now += weekMillis - 1
+	g.must("", readerWith(2, renewal))
+	g.wantEnd(2, g.now+weekMillis)
+}
+
+func TestALogoutIsReportedToSubscriptions(t *testing.T) {
+	g := newBound(t)
+	rows := &observedRows{newestRows: newestRows{g.rows}}
+	kv.Machine{}.Execute(rows, machine.Call{Principal: g.client, Protocol: g.protocol, Op: readerWith(1, readerLogout).Encode()})
+	if want := "reader/" + string(g.client[:1]); !slices.Equal(rows.logouts, []string{want}) {
+		t.Errorf("the logouts are %q, want %q", rows.logouts, want)
+	}
+}
