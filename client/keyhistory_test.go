@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -96,4 +97,25 @@ func FuzzHistoryCursor(f *testing.F) {
 			t.Errorf("%q is read as %+v", cursor, p)
 		}
 	})
+}
+
+// With Range.Before, a read at revision 2 finds the tombstone of revision 3.
+func TestReceiptCannotHideAKeyBehindATime(t *testing.T) {
+	g, ctx, key := newScriptedGroup(t), t.Context(), []byte("k")
+	for _, op := range []kv.Op{kv.Put{Key: key}, kv.DeleteRange{Interval: kv.Key(key)}} {
+		_, err := g.client(firstKey, unlimited).Execute(ctx, op)
+		g.must(err)
+	}
+	g.prove = g.checkpoint()
+	c, op := g.connect(clientKey, ""), kv.Range{Interval: kv.Key(key), Revision: 2, Before: 1 << 40}
+	ignore := func(kv.RangeReply, int64) error { return nil }
+	if _, err := c.PagesVerified(ctx, op, withReceipt, ignore); !errors.Is(err, errReceiptReveals) {
+		t.Errorf("the read gives %v", err)
+	}
+	r := c.newVerifiedRead(kv.Machine{}, withReceipt)
+	r.paged = true
+	g.must(pageReader(r.page).pages(ctx, op, 0, ignore))
+	if text, err := r.pagedReceipt(ctx, op); err == nil || !strings.Contains(err.Error(), "read at a time") {
+		t.Errorf("the verifier accepts %.600s (%v)", text, err)
+	}
 }

@@ -236,7 +236,7 @@ type receiptWriter struct {
 
 var errReceiptTooLarge = Refuse("read a smaller range", "the receipt would exceed %d MiB", MaxReceipt>>20)
 
-var errReceiptReveals = Refuse("ask for a whole range with its values, and make it as narrow as you need",
+var errReceiptReveals = Refuse("ask for a whole range with its values at one revision, and make it as narrow as you need",
 	"a receipt would reveal keys or values that the result leaves out")
 
 // readsMoreThanItReturns reports whether the store visits keys or values for an operation that its result lacks.
@@ -245,7 +245,7 @@ func readsMoreThanItReturns(op kv.Op) bool {
 	switch op := op.(type) {
 	case kv.Range:
 		filtered := op.MinMod != 0 || op.MaxMod != 0 || op.MinCreate != 0 || op.MaxCreate != 0
-		return op.KeysOnly || op.CountOnly || op.Limit > 0 || filtered
+		return op.KeysOnly || op.CountOnly || op.Limit > 0 || filtered || op.Before != 0
 	case kv.Txn:
 		return len(op.Compares) > 0 || slices.ContainsFunc(op.Then, readsMoreThanItReturns)
 	case kv.As:

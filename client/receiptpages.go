@@ -44,6 +44,9 @@ func (p pageReplay) next(m machine.Reader, op kv.Op) (proof.Read, error) {
 }
 
 func (p pageReplay) fillRange(r *Receipt, op kv.Range) error {
+	if op.Before != 0 { // the receipt would state later versions as those of its revision
+		return errors.New("its range is read at a time")
+	}
 	store := provenWriters{Reader: p.store, byKey: map[string]*kv.Writer{}}
 	read := func(_ context.Context, op kv.Range, _, _ bool) (kv.RangeReply, int64, error) {
 		return pageOf[kv.RangeReply](p.next(store, op))
