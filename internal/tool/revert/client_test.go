@@ -204,3 +204,17 @@ func (w *world) readChanges(at time.Time) {
 		return c.ControlPlane().ChangePages(w.Context(), op, allKeys, func([]kv.Event) error { return nil })
 	}))
 }
+
+func TestReplayCannotPassAKeyOffAsNew(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, 1, nil), aKeyspace)
+	w.write(values{"k": "good"})
+	at := w.mark()
+	const revision = 100
+	forged := kv.KV{Key: []byte("k"), Value: []byte("bad"), Create: revision, Mod: revision, Version: 1}
+	_, err := w.client.Execute(w.Context(), kv.Replay{Events: []kv.Event{{KV: forged}}, Revision: revision})
+	w.must(err)
+	by := Author{Client: kv.WriterKeyOf(w.client.ControlPlane().Key())}
+	w.run(w.plan(Span{At: at, By: by}), write, values{"k": "put"})
+	w.expect(values{"k": "good"})
+}

@@ -33,14 +33,21 @@ type clientChanges struct {
 // streaks sums up consecutive events of a key. Its fields are exported for encoding/binary.
 type streaks struct {
 	Touched bool // some event is the client's; otherwise the next three fields are not set
-	// BeforeFirst and BeforeLast are the revisions before the client's first and last streak, or 0 if the key was missing then.
-	BeforeFirst, BeforeLast int64
+	// BeforeFirst and BeforeLast are what the client's first and last streak have replaced.
+	BeforeFirst, BeforeLast replaced
 	Leading                 bool // the last streak begins with the first event
 
 	Present state
 	Last    int64 // the revision of the last event
 	Foreign bool  // the last event is not to be undone
 	Later   bool  // it follows Span.Until
+}
+
+// replaced says where to find the version that an event has replaced. That is read even if the event
+// has version 1, because the sender of a kv.Replay chooses the version.
+type replaced struct {
+	Revision int64
+	Exists   bool // the event says so
 }
 
 // join appends the events that follow. It is associative.
@@ -66,7 +73,7 @@ func (c *clientChanges) add(e *kv.Event) error {
 	if c.from.Has(e) || !c.now.Has(e) { // as in changedKeys.add
 		return nil
 	}
-	if e.Writer == nil {
+	if namesNobody(e.Writer) {
 		c.unnamed = e.KV.Mod
 		return nil
 	}
@@ -83,7 +90,7 @@ func (c *clientChanges) add(e *kv.Event) error {
 	}
 	if own {
 		c.matched++
-		s.BeforeFirst = revisionBefore(e)
+		s.BeforeFirst = replaced{Revision: e.KV.Mod - 1, Exists: e.Deleted || e.KV.Version > 1}
 		s.BeforeLast = s.BeforeFirst
 	}
 	if earlier != nil {
@@ -94,12 +101,13 @@ func (c *clientChanges) add(e *kv.Event) error {
 	return c.keys.Spill(c.limit)
 }
 
-// revisionBefore returns a revision with the version that an event has replaced, or 0 if it has created its key.
-func revisionBefore(e *kv.Event) int64 {
-	if !e.Deleted && e.KV.Version == 1 {
-		return 0
+// namesNobody reports whether any client may have made a change. A part that was prepared before the upgrade
+// to protocol version 9 and committed after it has a writer, but no client.
+func namesNobody(w *kv.Writer) bool {
+	if w == nil {
+		return true
 	}
-	return e.KV.Mod - 1
+	return w.Cause == kv.CauseClient && w.Client == kv.WriterKey{}
 }
 
 // each yields the keys that the client has changed, in ascending order.

@@ -137,9 +137,21 @@ func TestChangesOfOthersTakeNoMemory(t *testing.T) {
 }
 
 func TestReplacedVersionThatIsMissingIsNoNewKey(t *testing.T) {
-	k := touchedKey{key: []byte("k"), streaks: streaks{Touched: true, BeforeFirst: 2, BeforeLast: 2, Present: state{Exists: true}}}
+	old := replaced{Revision: 2, Exists: true}
+	k := touchedKey{key: []byte("k"), streaks: streaks{Touched: true, BeforeFirst: old, BeforeLast: old, Present: state{Exists: true}}}
 	if e, err := k.entry(versions{}.pairAt); !errors.Is(err, kv.CodeCompacted) {
 		t.Errorf("the entry is %+v (%v)", e, err)
+	}
+}
+
+func TestPartFromBeforeTheUpgradeNamesNobody(t *testing.T) {
+	for cause, want := range map[kv.Cause]int64{kv.CauseClient: 2, kv.CauseLeaseExpired: 0} {
+		changed := newClientChanges(atRevisions(1, 2, 2), Author{Client: badKey}, t.TempDir())
+		err := changed.add(&kv.Event{KV: kv.KV{Key: []byte("k"), Mod: 2}, Writer: &kv.Writer{Cause: cause}})
+		changed.close()
+		if err != nil || changed.unnamed != want {
+			t.Errorf("with the cause %v, the last change without a writer is %d (%v)", cause, changed.unnamed, err)
+		}
 	}
 }
 

@@ -28,13 +28,10 @@ func (t *Target) pairsOf(ctx context.Context) pairAt {
 	}
 }
 
-// before returns the version that a streak has replaced, given one of the revisions in streaks.
-func (k *touchedKey) before(read pairAt, revision int64) (*kv.KV, error) {
-	if revision == 0 {
-		return nil, nil
-	}
-	pair, err := read(k.key, revision)
-	if err == nil && pair == nil { // it must not pass for a new key, which would be deleted
+// before returns the version that a streak has replaced, or nil if it has created the key.
+func (k *touchedKey) before(read pairAt, r replaced) (*kv.KV, error) {
+	pair, err := read(k.key, r.Revision)
+	if err == nil && pair == nil && r.Exists { // it must not pass for a new key, which would be deleted
 		return nil, kv.CodeCompacted
 	}
 	return pair, err
