@@ -150,3 +150,17 @@ func TestReadsAtATimeAreChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreForgetsTheDecisionsOfALaterClock(t *testing.T) {
+	saved, r := newTimedRows(), newTimedRows()
+	saved.do(t, putKey())
+	saved.later(100_000)
+	saved.decide(startSecond + 101) // the part has only read, so no timestamp has its second
+	saved.each(func(key, value []byte) { kv.Machine{}.RestoreRow(r, key, value) })
+	r.later(1000)
+	kv.Machine{}.FinishRestore(r, r.g.callOf(nil))
+	r.everySecond(t, 1, putKey)
+	if got := r.lastSeconds(t); got != [2]int64{2, 2} {
+		t.Errorf("after the restore, a put and its timestamp have the seconds %v", got)
+	}
+}

@@ -56,3 +56,47 @@ func TestFinalHistoryWaitsForEarlierParts(t *testing.T) {
 		t.Errorf("after the decision, the read is answered with kind %d", kind)
 	}
 }
+
+// lastWriter returns the writer of the newest version of the key k.
+func (x *table) lastWriter(keyspace []byte) kv.Writer {
+	x.t.Helper()
+	history := x.expect(kv.CodeOK, keyspace, kv.As{User: kv.Root, Op: kv.Versions{Key: []byte("k")}}).Reply.(kv.VersionsReply)
+	if len(history.Events) == 0 || history.Events[0].Writer == nil {
+		x.t.Fatalf("the history in %s is %+v", keyspace, history)
+	}
+	return *history.Events[0].Writer
+}
+
+func TestOnlyALeadWithinTheWindowSpreads(t *testing.T) {
+	for lead, spreads := range map[int64]bool{5: true, 3600: false} {
+		x := newTable(t, 0, 0)
+		m, parts := x.transaction(right, left, kv.Txn{}, puts("k", "v"))
+		x.expect(kv.CodeOK, left, parts[1])
+		ahead := x.wall/1000 + lead
+		decision := twophase.Notice{Link: twophase.Link{ID: m.ID(), From: string(right), To: string(left)}, Kind: twophase.CommitThen, Second: ahead}
+		x.batch(x.next(pbft.ClusterKeyspace, 1, control.EncodeOp(1, &control.Notify{List: []twophase.Notice{decision}})))
+		_, parts = x.transaction(left, right, kv.Txn{Then: []kv.Op{get("k")}}, puts("k", "copy"))
+		x.expect(kv.CodeOK, left, parts[0])
+		x.expect(kv.CodeOK, right, parts[1])
+		if got := x.lastWriter(right).Second; (got == ahead) != spreads {
+			t.Errorf("after a decision of second %d, which is %d s ahead, another keyspace dates a part %d", ahead, lead, got)
+		}
+	}
+}
+
+func TestBothBranchesOfAPartNameTheClientAndTheUser(t *testing.T) {
+	x, key := newTable(t, 0, 0), []byte("k")
+	for _, op := range []kv.Access{{Do: kv.UserAdd, User: kv.Root, Secret: kv.Secret{Key: x.client.Public()}},
+		{Do: kv.UserGrant, User: kv.Root, Role: kv.Root}, {Do: kv.AccessEnable}} {
+		x.expect(kv.CodeOK, left, op)
+	}
+	part := kv.Txn{Compares: []kv.Compare{kv.Absent(key)}, Then: []kv.Op{kv.Put{Key: key}}, Else: []kv.Op{kv.DeleteRange{Interval: kv.Key(key)}}}
+	for _, branch := range []string{"then", "else"} {
+		_, parts := x.transaction(left, right, part, kv.Txn{})
+		x.expect(kv.CodeOK, left, kv.As{User: kv.Root, Op: parts[0]})
+		x.expect(kv.CodeOK, right, parts[1])
+		if got := x.lastWriter(left); got.Client != kv.WriterKeyOf(x.client.Public()) || got.User != kv.Root {
+			t.Errorf("the branch %s names %+v", branch, got)
+		}
+	}
+}
