@@ -58,7 +58,7 @@ func TestReadOnlyKeyReadsABusyTableWholeAfterTheUpgrade(t *testing.T) {
 		for id := range hosts {
 			cluster.Start(id, node.Options{})
 		}
-		g := newTwoGroups(t, cluster, "bank")
+		g := newTwoGroups(t, cluster, t.Name())
 		writable := g.table(8, false)
 		table, err := g.withKey("reports", 0).Keyspace(g.nameIn(0)).Table(ctx, "t")
 		g.must(err)

@@ -103,7 +103,7 @@ func TestAdoptChecksTheGenesis(t *testing.T) {
 
 func TestKeyspaceListWithSpacesIsRefused(t *testing.T) {
 	o := clientFlags{out: "app", keyspaces: []string{"a", " b"}}
-	if _, err := o.command(nil, nil); err == nil || !strings.Contains(err.Error(), "with a space") {
+	if _, err := o.client(client.NewestProtocol()); err == nil || !strings.Contains(err.Error(), "with a space") {
 		t.Fatal(err)
 	}
 }

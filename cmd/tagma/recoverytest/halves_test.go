@@ -51,6 +51,8 @@ func TestRestoreOfATableLeavesNoHalfTransaction(t *testing.T) {
 	if err := prepare(1); !errors.Is(err, kv.CodeDeadline) {
 		t.Errorf("I20: after the restore, the second part gives %v", err)
 	}
+	table, err = x.LoginTable(t.Context(), "bank", kv.Root, "secret")
+	c.check(err)
 	for _, key := range keys {
 		if _, found, err := table.Get(t.Context(), key); found || err != nil {
 			t.Errorf("I20: key %s exists: %t, %v", key, found, err)

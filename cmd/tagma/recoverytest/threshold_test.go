@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -86,7 +87,12 @@ func (c *cluster) requireInherited(billing string, want *directory.Snapshot) {
 		}
 		return fmt.Sprint(s.Head.Threshold, s.Head.Operators, s.Head.GroupSize, s.Policy.Settings, clients)
 	}
-	if got := describe(c.follow(billing)()); got != describe(want) {
+	genesis, err := client.ReadGenesis(c.path(billing + "/genesis.json"))
+	c.check(err)
+	unconfined := client.Options{Genesis: genesis, Key: c.nodes.Key("client"), Timeout: patience} // billing sees no other client
+	s, err := testcluster.Admin(c, unconfined).Directory(c.Context())
+	c.check(err)
+	if got := describe(s); got != describe(want) {
 		c.Errorf("the new directory has\n%s, want\n%s", got, describe(want))
 	}
 	x := c.client(billing)

@@ -162,7 +162,7 @@ func TestEachKindOfLostRow(t *testing.T) {
 	}{
 		{"the newest version", nth(0, rowsOf("default", "\x01\x02twice")), []string{"key twice", history}},
 		{"an old version", nth(1, rowsOf("default", "\x01\x02twice")), []string{history}},
-		{"the version of a large value", rowsOf("default", "\x01\x02large"), []string{history}},
+		{"the version of a large value", rowsOf("default", "\x01\x02large"), []string{history, "other the version"}}, // its writer cannot be guessed
 		{"all changes", rowsOf("default", "\x01\x03"), []string{"key large", history}},
 		{"a key that is written again", rowsOf("default", "\x01\x02rewritten"), []string{history, "other the version"}},
 		{"a key that a later write compares", rowsOf("default", "\x01\x02guard"), []string{"key guard", "key guarded", history}},

@@ -156,7 +156,7 @@ func (h *Habit) replay() kv.Op {
 }
 
 // A test fails if package kv has a later one.
-const lastVerb = kv.LogoutAll
+const lastVerb = kv.LoginRenew
 
 func (h *Habit) access() kv.Op {
 	return kv.Access{Do: kv.Verb(h.Choose(int(lastVerb) + 1)), User: h.user(), Role: string(h.name("role", "", kv.MaxName)),
