@@ -235,12 +235,12 @@ func (c tableCluster) checkConfinedListings() {
 	for command, want := range map[string]string{
 		"keyspace ls":     `\norders +dynamodb .* [1-9]\d+/s `,
 		"table ls --long": `\norders .* 20000 .* [1-9]\d+/s .* dynamodb\n`,
-		"client ls":       `\nwriter .* 0/s +0/s\n`,
+		"client ls":       `\nscanner .* [1-9]\d+/s `,
 		"doctor":          "client scanner on table orders",
 	} {
 		testcluster.Await(c.t, func() error {
 			a := c.runWith(longTimeout, "", append(strings.Fields(command), "--dir", filepath.Join(c.dir, "..", "scanner"))...)
-			if regexp.MustCompile(`counters|idle\d|evil|client writer`).MatchString(a.out + a.errors) {
+			if regexp.MustCompile(`counters|idle\d|evil|client writer|\nwriter `).MatchString(a.out + a.errors) {
 				c.t.Errorf("%s reveals %+v", command, a)
 			}
 			if !regexp.MustCompile(want).MatchString(a.out) {

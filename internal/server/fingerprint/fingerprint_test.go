@@ -30,7 +30,7 @@ func TestCommandsTakeEffect(t *testing.T) {
 		r.order(keyspace, ops...)
 	}
 	r.govern()
-	if s := r.host.Plane().State().Status; s.Policy != 8 || s.Task != 1 || s.Phase != directory.Sealed {
+	if s := r.host.Plane().State().Status; s.Policy != 10 || s.Task != 1 || s.Phase != directory.Sealed {
 		t.Errorf("the group's status is %+v", s)
 	}
 }

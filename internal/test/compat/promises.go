@@ -20,7 +20,8 @@ var removed = []string{
 	"tagma init: TAGMA_PROTOCOL",
 	"tagma sim --protocol int",
 	"tagma sim: TAGMA_PROTOCOL",
-	"auth disable: .logged_in array", // no login outlasts the command
+	"auth disable: .logged_in array",               // no login outlasts the command
+	"dump --table notes (stderr): .warning string", // it warned of half transactions
 	"config set legacy-logins on",
 	"init --set legacy-logins=on",
 }

@@ -2,6 +2,7 @@ package governed
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -13,7 +14,8 @@ import (
 // noteHistory records what a keyspace says about the time that lies so many seconds back.
 func (g *replicas) noteHistory(keyspace string, age int64, revisions ...int64) {
 	op := kv.GetHistory{At: g.Wall/1000 - age, Revisions: revisions}
-	g.Note("%+v", g.in(keyspace, fmt.Sprint("history at ", op.At), op).Reply)
+	reply := g.in(keyspace, fmt.Sprint("history at ", op.At), op).Reply
+	g.Note("%s", strings.Replace(fmt.Sprintf("%+v", reply), " Final:<nil>", "", 1)) // a field that only version 9 fills
 }
 
 // noteUnchanged records UnchangedSince for keys of the keyspace "default".
