@@ -16,7 +16,7 @@
 // The cluster stores a version for each key, and one for each put of the history. Compaction lags, so the history
 // counts twice, or five minutes more if it is shorter than that. A node needs:
 //
-//   - for each version, the value, twice the key, and 63 bytes;
+//   - for each version, the value, twice the key, and 88 bytes;
 //   - for its part of the hash trees and their garbage, 330 bytes, and 2 for each byte of the key above 35;
 //   - as much free space as those two, which lets cleaning copy less, and takes the replicas of a failed node;
 //   - 500 MiB for each of its groups, for garbage that awaits cleaning;

@@ -69,7 +69,7 @@ const (
 	gatewayMemory, minBackupMemory = 512 << 20, 1 << 30 // bytes
 
 	// Bytes for each version of a key, beside its value and two copies of the key.
-	rowBytes       = 63
+	rowBytes       = 88
 	treeBytes      = 330 // with garbage, for a key of up to treeKeyBytes; each further byte adds two
 	treeKeyBytes   = 35
 	pageCacheBytes = 100
