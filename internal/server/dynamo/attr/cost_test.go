@@ -42,6 +42,9 @@ func TestCostsCoverWhatConversionsTake(t *testing.T) {
 		if size := StoredSize(item); size < len(raw) {
 			t.Errorf("%s: StoredSize is %d for %d bytes", name, size, len(raw))
 		}
+		if err := decoding.Unmarshal(raw[1:], new(any)); err != nil { // the first call fills the decoder's caches
+			t.Fatal(err)
+		}
 		runtime.GC() // a pool keeps its buffers for one more collection
 		before := heapBytes()
 		var decoded any
