@@ -34,6 +34,9 @@ func (s *store) check(ops []Op) Code {
 			}
 			prev = Interval{Key: op.Key}
 		case DeleteRange:
+			if code := s.checkCreated(op.Interval); code != CodeOK {
+				return code
+			}
 			c := s.counted.of(op.Interval)
 			if c == nil {
 				deletes = s.countDeletes(op, deletes, ranges)
@@ -97,6 +100,9 @@ func rangeDeletes(ops []Op) (count int) {
 // checkPut finds what a put needs and is not there.
 func (s *store) checkPut(op Put) Code {
 	if code := s.checkCreate(op); code != CodeOK {
+		return code
+	}
+	if code := s.checkCreated(Key(op.Key)); code != CodeOK {
 		return code
 	}
 	if op.IgnoreValue || op.IgnoreLease {

@@ -118,8 +118,8 @@ var texts = [codes]string{
 	CodeRepeatedPart:  "kv: the transaction was already prepared or cancelled in this keyspace",
 
 	CodeNoRight: "kv: the client key has not been granted the right to do this",
-	CodePermanent: "kv: the keyspace is permanent, so it keeps its history and its tables, no lease ends a key that had none, " +
-		"and authentication cannot be enabled",
+	CodePermanent: "kv: the keyspace is permanent, so it keeps its history, its tables and the entries that were put with the right create, " +
+		"no lease ends a key that had none, and authentication cannot be enabled",
 
 	CodeTooManyLogins: "kv: the user has 8,192 logins with this client key",
 }

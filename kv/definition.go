@@ -150,7 +150,7 @@ func hasSchemaRows(keys Interval) bool {
 	return beginsWithin || keys.Contains(schemaKey)
 }
 
-// dependsOn reports whether a lost key may have made check, or leasesPermanentKey, refuse an operation (mended.go).
+// dependsOn reports whether a lost key may have made check, or a rule of permanent.go, refuse an operation (mended.go).
 func (d definition) dependsOn(op Op, lost func(Interval) bool) bool {
 	if d.grants.Whole() == machine.RightAdmin && !d.permanent {
 		return false
@@ -160,6 +160,9 @@ func (d definition) dependsOn(op Op, lost func(Interval) bool) bool {
 	}
 	part := d.part()
 	guarded := func(keys Interval) bool {
+		if d.permanent && lost(keys) {
+			return true
+		}
 		if part == tableHome {
 			return lost(Key(descriptorKey))
 		}
@@ -168,8 +171,7 @@ func (d definition) dependsOn(op Op, lost func(Interval) bool) bool {
 	return contains(op, func(o Op) bool {
 		switch o := o.(type) {
 		case Put:
-			leasesLost := d.permanent && o.Lease != 0 && lost(Key(o.Key))
-			return leasesLost || guarded(Key(o.Key))
+			return guarded(Key(o.Key))
 		case DeleteRange:
 			return guarded(o.Interval)
 		}

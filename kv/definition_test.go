@@ -2,6 +2,7 @@ package kv_test
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
@@ -123,6 +124,29 @@ func TestLeaseEndsNoPermanentKeyThatHadNone(t *testing.T) {
 	k.call.Permanent = true
 	k.answers(kv.CodeOK, putText("entry", ""), putLeased("lock"), putLeased("lock"))
 	k.answers(kv.CodePermanent, putLeased("entry"), kv.Put{Key: []byte("entry"), Lease: 1, IgnoreValue: true})
+}
+
+func TestPermanentKeyspaceKeepsWhatWasCreated(t *testing.T) {
+	k := tableKeyspace(t, "k")
+	k.with(machine.RightCreate, "").answers(kv.CodeOK, putText("b", "true"), putIfAbsent("d", "true"))
+	k.with(machine.RightAdmin, "").answers(kv.CodeOK, putText("a", ""), putText("c", ""))
+	k.call.Permanent = true
+	k.answers(kv.CodePermanent, putText("b", "forged"), deleteKey("d"), kv.Put{Key: []byte("b"), IgnoreValue: true},
+		kv.DeleteRange{Interval: kv.Interval{Key: []byte("a"), End: []byte("z")}}, kv.Txn{Then: []kv.Op{putText("a", "1"), deleteKey("b")}})
+	k.answers(kv.CodeOK, putText("a", "1"), putIfAbsent("b", "forged"), kv.DeleteRange{Interval: kv.Interval{Key: []byte("c"), End: []byte("d")}})
+	k.call.Permanent = false
+	k.answers(kv.CodeOK, putText("b", "corrected"), deleteKey("d"))
+	k.call.Permanent = true
+	k.answers(kv.CodeOK, deleteKey("b"))
+}
+
+func TestDeleteInAPermanentKeyspaceLooksAtBoundedRows(t *testing.T) {
+	k := tableKeyspace(t, "k")
+	for i := range 2200 { // each counts as 125 rows
+		k.answers(kv.CodeOK, putText(fmt.Sprintf("%08000d", i), ""))
+	}
+	k.call.Permanent = true
+	k.answers(kv.CodeTooManyRows, kv.DeleteRange{Interval: kv.Prefix([]byte("0"))})
 }
 
 func TestPermanentKeyspaceKeepsAuthenticationButEnablesNone(t *testing.T) {

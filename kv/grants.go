@@ -75,6 +75,10 @@ func (s *store) checkGrants(op Op) Code {
 	return CodeOK
 }
 
+func onlyCreates(grants machine.Grants, key []byte) bool {
+	return grants.Of(key) == machine.RightCreate
+}
+
 // checkCreate is step 2.
 func (s *store) checkCreate(op Put) Code {
 	if s.grants.Of(op.Key) >= machine.RightWrite {

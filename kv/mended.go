@@ -73,7 +73,7 @@ func (m *mended) depends(op Op, h head, grants machine.Grants) bool {
 	h.enabled = h.enabled || len(grants.Prefixes) > 0 // like a role, a prefix forbids a lease that has other keys
 	switch op := withoutTable(op).(type) {
 	case Put:
-		asksIfExists := op.IgnoreValue || op.IgnoreLease || grants.Of(op.Key) == machine.RightCreate
+		asksIfExists := op.IgnoreValue || op.IgnoreLease || onlyCreates(grants, op.Key)
 		return asksIfExists && m.touches(Key(op.Key)) || m.leases.has(op.Lease) || m.leases.mayForbid(op.Lease, h)
 	case Revoke:
 		return m.leases.mayForbid(op.ID, h)

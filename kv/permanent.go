@@ -6,8 +6,9 @@ package kv
 //   - A shard keeps its history for ever, whatever its period (retention.go).
 //   - The descriptor of a table, and its entry in the index, stay as they are (definition.go).
 //   - Nobody enables authentication (users.go), because root could then keep every reader out.
+//   - An entry that was put with the right create is neither replaced nor deleted.
 //
-// Puts and deletes remain, for a key with write. They add a version that names its writer.
+// A key with write may put and delete the other entries. That adds a version which names its writer.
 
 // CheckErase returns a read that is refused like a Compact or a Drop, and does nothing.
 func CheckErase() Access {
@@ -24,6 +25,32 @@ func erases(op Op) bool {
 		return op.Do == AccessCheck && len(op.Interval.Key) == 0 && op.Read && op.Write
 	}
 	return false
+}
+
+// maxCreatedRows bounds the rows in which one delete looks for an entry that it must keep.
+const maxCreatedRows = 1 << 18
+
+// checkCreated refuses to replace or delete keys of a permanent keyspace if one was put with the right create.
+func (s *store) checkCreated(keys Interval) Code {
+	if !s.permanent {
+		return CodeOK
+	}
+	created, left := false, s.left
+	s.left = min(left, maxCreatedRows)
+	allowed := s.left
+	s.visit(keys, s.revision, func(r row) bool {
+		created = writerOf(r.record()).Created
+		return !created
+	})
+	exhausted := s.left < 0
+	s.left = left - (allowed - s.left)
+	switch {
+	case created:
+		return CodePermanent
+	case exhausted:
+		return CodeTooManyRows
+	}
+	return CodeOK
 }
 
 // leasesPermanentKey reports whether a put would make a key of a permanent keyspace expire that was written to stay.

@@ -37,7 +37,7 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 	if !ok || ledger == nil {
 		return nil, CodeMalformed
 	}
-	part := twophase.Part{Keys: s.wantedKeys(op.Part), Else: encodeWrites(op.Part.Else, s.writer()), Caller: twophase.Caller{Owner: s.owner(), Ticket: op.Ticket}}
+	part := twophase.Part{Keys: s.wantedKeys(op.Part), Else: encodeWrites(op.Part.Else, s.writer(), s.grants), Caller: twophase.Caller{Owner: s.owner(), Ticket: op.Ticket}}
 	switch refusal := ledger.Refuses(m, s.client, sha256.Sum256(op.Part.Encode()), part.Keys); {
 	case op.Ticket != 0 && (refusal == twophase.Late || refusal == twophase.Unanswered):
 		return RefusalReply{Late: refusal == twophase.Late, Silent: ledger.SilentIn(m)}, CodeOK
@@ -59,7 +59,7 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 		return nil, code
 	}
 	if reply.Holds {
-		part.Then = encodeWrites(op.Part.Then, s.writer())
+		part.Then = encodeWrites(op.Part.Then, s.writer(), s.grants)
 	} else if op.MustHold {
 		return RefusalReply{Stale: true}, CodeOK
 	}
@@ -115,11 +115,15 @@ func locksMuch(op Txn) bool {
 }
 
 // encodeWrites returns the writer, the puts and the deletes of a branch for CommitPart, or nil if it has no writes.
-func encodeWrites(branch []Op, by Writer) []byte {
+// The grants may change before the commit, so a compare names each key that is put with the right create.
+func encodeWrites(branch []Op, by Writer, grants machine.Grants) []byte {
 	var writes Txn
 	for _, op := range branch {
 		switch op := op.(type) {
 		case Put:
+			if onlyCreates(grants, op.Key) {
+				writes.Compares = append(writes.Compares, Absent(op.Key))
+			}
 			op.PrevKV = false
 			writes.Then = append(writes.Then, op)
 		case DeleteRange:
@@ -234,6 +238,10 @@ func (Machine) CommitPart(rows machine.Rows, call machine.Call, second int64) {
 		return
 	}
 	writes, ok := op.(Txn)
+	s.partCreates = map[string]bool{}
+	for _, c := range writes.Compares {
+		s.partCreates[string(c.Key)] = true
+	}
 	if !ok || s.apply(writes.Then, make([]Reply, len(writes.Then))) != CodeOK {
 		panic("kv: a prepared part cannot be applied")
 	}

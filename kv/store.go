@@ -80,7 +80,8 @@ type store struct {
 	cluster     [32]byte   // which a SingleUseLogin must name
 	seq         uint64     // of the slot; 0 in an unordered read
 
-	permanent bool // see machine.Call.Permanent
+	permanent   bool            // see machine.Call.Permanent
+	partCreates map[string]bool // the keys for which the client of a committed part had only the right create
 
 	protocol int
 	floor    int64 // see belowFloor
@@ -290,7 +291,9 @@ func (s *store) before(key []byte) (b before) {
 // change writes the two rows of one change. Of a tombstone, only the key counts.
 func (s *store) change(kv *KV, kind byte, replaced suffix) {
 	observed := s.observeChange(kv, kind == kindTombstone)
-	s.writeChange(position{s.revision + 1, s.changes}, kv, kind, replaced, s.writer())
+	by := s.writer()
+	by.Created = s.partCreates[string(kv.Key)] || onlyCreates(s.grants, kv.Key)
+	s.writeChange(position{s.revision + 1, s.changes}, kv, kind, replaced, by)
 	if observed != nil {
 		s.reportChange(observed, kind, replaced)
 	}

@@ -18,6 +18,8 @@ type Writer struct {
 	// Delegated says that the client named User by its delegate right, and had not logged in.
 	Delegated bool
 	Cause     Cause
+	// Created says that the client had only the right create for this key. In a permanent keyspace, such a version is final.
+	Created bool
 	// Second is the time, in seconds since 1970. All parts of a transaction have the same.
 	Second int64
 }
@@ -69,7 +71,8 @@ const (
 	writerMark      = 0x80
 	writerHasUser   = 0x40
 	writerDelegated = 0x20
-	writerCauseBits = 0x1f
+	writerCreated   = 0x10
+	writerCauseBits = 0x0f
 
 	minWriter = 1 + len(WriterKey{}) + 8 // bytes
 )
@@ -101,6 +104,9 @@ func (w *Writer) appendTo(b []byte) []byte {
 	if w.Delegated {
 		flags |= writerDelegated
 	}
+	if w.Created {
+		flags |= writerCreated
+	}
 	out.U8(flags)
 	out.Raw(w.Client[:])
 	out.I64(w.Second)
@@ -114,7 +120,7 @@ func (w *Writer) appendTo(b []byte) []byte {
 // readWriter accepts only what appendTo makes of a recorded writer.
 func readWriter(r *wire.Reader) Writer {
 	flags := r.U8()
-	w := Writer{Cause: Cause(flags & writerCauseBits), Delegated: flags&writerDelegated != 0}
+	w := Writer{Cause: Cause(flags & writerCauseBits), Delegated: flags&writerDelegated != 0, Created: flags&writerCreated != 0}
 	copy(w.Client[:], r.Raw(len(w.Client)))
 	w.Second = r.I64()
 	hasUser := flags&writerHasUser != 0

@@ -47,6 +47,7 @@ Revert lists the keys that it leaves as they are, and then exits with code 4:
   leased       it has or had a lease, so it may be a lock; see --leased
   lock         it is a key of tagma lock or elect, or of etcd's, even with --leased
   lease-ended  with --leased, its old lease has ended; lease-full: that has too many keys
+  permanent    it was put with the right create, and its keyspace is permanent
   too-large    its old value exceeds the cluster's limit on requests
   unproven     it is missing, and after a compaction or a restore the history cannot
                show that nobody has put and deleted it since the plan; the plan then

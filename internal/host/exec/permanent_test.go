@@ -19,7 +19,7 @@ import (
 func (x *table) govern(right machine.Right, permanent directory.Permanent) {
 	p := *x.Control().Policy
 	p.Number, p.Permanent = p.Number+1, permanent
-	p.Clients = []directory.Client{{Key: directorytest.Signer(2).Public(), Grants: []directory.Grant{{Keyspaces: "k", Right: right}}}}
+	p.Clients = []directory.Client{{Key: directorytest.Signer(2).Public(), Grants: []directory.Grant{{Keyspaces: "*", Right: right}}}}
 	x.witness(control.TopicPolicy, p.Number, &p)
 }
 
@@ -35,13 +35,16 @@ func (x *table) requireEntry(keyspace []byte, entry kv.KV) {
 	x.t.Helper()
 	same := func(p kv.KV) bool { return p.Mod == entry.Mod && string(p.Value) == string(entry.Value) }
 	found := x.expect(kv.CodeOK, keyspace, kv.Range{Interval: kv.Key(entry.Key), Revision: entry.Mod}).Reply.(kv.RangeReply)
+	if now := x.expect(kv.CodeOK, keyspace, kv.Range{Interval: kv.Key(entry.Key)}).Reply.(kv.RangeReply); !slices.ContainsFunc(now.KVs, same) {
+		x.t.Errorf("%s now has %+v, want %+v", keyspace, now.KVs, entry)
+	}
 	changes := x.expect(kv.CodeOK, keyspace, kv.Changes{From: kv.Position{Revision: entry.Mod}, To: entry.Mod}).Reply.(kv.ChangesReply)
 	if !slices.ContainsFunc(found.KVs, same) || len(changes.Events) != 1 || !same(changes.Events[0].KV) {
 		x.t.Errorf("%s has %+v and the changes %+v, want %+v", keyspace, found.KVs, changes.Events, entry)
 	}
 }
 
-// The hostile key has admin, and sends every kind of operation. It can only add versions.
+// The hostile key has admin, and sends every kind of operation. It can only add other keys.
 func TestNoOperationErasesAPermanentEntry(t *testing.T) {
 	x, entries := newTable(t, 0, 0), map[string][]kv.KV{}
 	keyspaces := [][]byte{[]byte("k"), x.root}
@@ -59,8 +62,9 @@ func TestNoOperationErasesAPermanentEntry(t *testing.T) {
 	x.expect(kv.CodeOK, x.root, kv.SetRetention{Millis: kv.MinHistory})
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, keyspace := range keyspaces {
-		x.expect(kv.CodeOK, keyspace, kv.Put{Key: []byte("entry0"), Value: []byte("forged")})
-		now := x.expect(kv.CodeOK, keyspace, kv.DeleteRange{Interval: kv.Prefix([]byte("entry"))}).Revision
+		x.expect(kv.CodePermanent, keyspace, kv.Put{Key: []byte("entry0"), Value: []byte("forged")})
+		x.expect(kv.CodePermanent, keyspace, kv.DeleteRange{Interval: kv.Prefix([]byte("entry"))})
+		now := x.expect(kv.CodeOK, keyspace, kv.Put{Key: []byte("other")}).Revision
 		x.expect(kv.CodeOK, keyspace, kv.Access{Do: kv.UserAdd, User: kv.Root, Secret: kv.Secret{Key: x.client.Public()}})
 		x.expect(kv.CodeOK, keyspace, kv.Access{Do: kv.UserGrant, User: kv.Root, Role: kv.Root})
 		for _, op := range []kv.Op{kv.Compact{Revision: now}, kv.Drop{}, kv.Skip{Revision: now + 9}, kv.Replay{Revision: now + 9},
@@ -84,6 +88,18 @@ func TestNoOperationErasesAPermanentEntry(t *testing.T) {
 			x.requireEntry(keyspace, entry)
 		}
 	}
+}
+
+// The grants at the time of the prepare decide whether an entry is final.
+func TestPartCreatesAPermanentEntry(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.govern(machine.RightCreate, directory.Permanent(left))
+	commit := x.lock(left, puts("created", ""))
+	x.govern(machine.RightAdmin, directory.Permanent(left))
+	commit()
+	x.lock(left, puts("written", ""))()
+	x.expect(kv.CodePermanent, left, puts("created", "forged"))
+	x.expect(kv.CodeOK, left, puts("written", "again"))
 }
 
 func TestPermanentShardKeepsItsHistoryThroughASplitUntilThatIsLifted(t *testing.T) {

@@ -20,16 +20,23 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 )
 
 // asOther returns the same target with a new client key, which may write.
 func (w *world) asOther() (*world, Author) {
+	return w.asClient(directory.Client{Rights: directory.Write})
+}
+
+// asClient is asOther for a key with some rights.
+func (w *world) asClient(x directory.Client) (*world, Author) {
 	o, name := w.cluster.Options, "other-"+w.scope.Keyspace
 	seed := sha256.Sum256([]byte(name))
 	o.Key = ed25519.NewKeyFromSeed(seed[:])
 	key := auth.NewSigner(o.Key).Public()
-	w.cluster.Submit(testcluster.Admin(w, w.cluster.Options), &directory.PutClient{Client: directory.Client{Key: key, Name: name, Rights: directory.Write}})
+	x.Key, x.Name = key, name
+	w.cluster.Submit(testcluster.Admin(w, w.cluster.Options), &directory.PutClient{Client: x})
 	other := *w
 	other.client = testcluster.Connect(w, o).Keyspace(w.scope.Keyspace)
 	testcluster.Await(w, func() (err error) {
@@ -107,6 +114,18 @@ func TestLeasesDoNotShieldAClientsChanges(t *testing.T) {
 	w.run(p, Options{Write: true, Leased: true, Revoked: true}, results)
 	do(job, kv.Revoke{ID: 0x12})
 	w.expect(values{"attached": "good", "order/12": "good", "revoked": "good", "expired": "good", "session": "good"})
+}
+
+func TestCreatedEntryOfAPermanentKeyspaceIsListed(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, 1, map[string]string{directory.PermanentName: string(aKeyspace)}), aKeyspace)
+	registrar, _ := w.asClient(directory.Client{Grants: []directory.Grant{{Keyspaces: w.scope.Keyspace, Right: machine.RightCreate}}})
+	w.write(values{"note": "good"})
+	at := w.mark()
+	registrar.write(values{"entry": "final"})
+	w.write(values{"note": "bad"})
+	w.run(w.plan(Span{At: at}), Options{Write: true}, values{"entry": "permanent", "note": "put"})
+	w.expect(values{"entry": "final", "note": "good"})
 }
 
 func TestRevertOfAClientRefusesChangesWithoutAWriter(t *testing.T) {

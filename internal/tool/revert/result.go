@@ -27,6 +27,7 @@ const (
 	Expired    Reason = "expired"
 	BadIndex   Reason = "index"
 	NotAnItem  Reason = "not-an-item"
+	Permanent  Reason = "permanent"
 
 	Overwritten Reason = "overwritten"
 	// Interleaved is the only reason that comes with another action than Leave.
@@ -45,6 +46,7 @@ var explanations = map[Reason]string{
 	Expired:    "the old item has expired",
 	BadIndex:   "an index refuses the old item",
 	NotAnItem:  "its old or present row is not an item",
+	Permanent:  "its keyspace is permanent, and keeps it as it is",
 
 	Overwritten: "another writer has written it after the client",
 	Interleaved: "only the client's last changes are undone, because another writer has written it after the earlier ones",

@@ -172,6 +172,8 @@ func (w keyWriter) write(ctx context.Context, e *entry, condition kv.Compare) (R
 		return LeaseFull, nil
 	case errors.Is(err, kv.CodeTooLarge):
 		return TooLarge, nil
+	case errors.Is(err, kv.CodePermanent):
+		return Permanent, nil
 	case err == nil && !reply.Succeeded:
 		return Changed, nil
 	}
