@@ -29,7 +29,7 @@ func (l *loop) forbidden(k *Call) *Error {
 	if granted >= machine.RightCreate {
 		return nil
 	}
-	if !k.Read && k.watch == nil && !(kv.Machine{}).IsLogin(k.Op) {
+	if k.needsWrite() {
 		needed = machine.RightWrite
 	}
 	var e *Error
@@ -44,6 +44,16 @@ func (l *loop) forbidden(k *Call) *Error {
 		e = Denied("client %q is read-only", x.Name)
 	}
 	return withRemedy(e, x, l.s.Name, kv.MissingRight{Right: needed})
+}
+
+// needsWrite reports whether the replicas refuse a call of a key that may only read.
+func (k *Call) needsWrite() bool {
+	if k.Read || k.watch != nil || (kv.Machine{}).IsLogin(k.Op) {
+		return false
+	}
+	op, err := kv.Machine{}.Inspect(k.Op)
+	orderedRead := k.Transient && err == nil && kv.ReadOnly(op) // it advances an idle group's time
+	return !orderedRead
 }
 
 // Grants returns the key's rights in the keyspace by the newest known policy. Without one, they allow everything.
