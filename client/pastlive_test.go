@@ -29,7 +29,7 @@ func (g *twoGroups) keepTransferring(table *client.Table) (stop func()) {
 					g.Error(err)
 					return
 				}
-				bubble.Advance(50 * time.Millisecond)
+				<-time.After(50 * time.Millisecond) // virtual; only one goroutine may call bubble.Advance
 			}
 		})
 	}
