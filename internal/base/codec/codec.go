@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strconv"
@@ -67,6 +68,22 @@ func Numbers[T ~int | ~int64 | ~uint64](c *Coder, fields ...*T) {
 
 // Number codes one integer, as an element of a List.
 func Number[T ~int | ~int64 | ~uint64](v *T, c *Coder) { Numbers(c, v) }
+
+// Varint codes an integer in 1 to 10 bytes, of which each has seven bits. Only the shortest form is valid.
+func Varint[T ~int | ~int64 | ~uint64](c *Coder, v *T) {
+	if !c.reading {
+		c.w.B = binary.AppendUvarint(c.w.B, uint64(*v))
+		return
+	}
+	raw := append(make([]byte, 0, binary.MaxVarintLen64), c.r.U8())
+	for raw[len(raw)-1] >= 0x80 && len(raw) < binary.MaxVarintLen64 {
+		raw = append(raw, c.r.U8())
+	}
+	n, size := binary.Uvarint(raw)
+	c.Require(size > 0)
+	c.Require(size == 1 || raw[len(raw)-1] != 0)
+	*v = T(n)
+}
 
 // Enum codes a byte that is below end.
 func Enum[T ~uint8](c *Coder, v *T, end T) {

@@ -62,8 +62,7 @@ func publicValue(r Row) []byte {
 	}
 	switch r.Key[0] {
 	case PolicyRow[0]:
-		p := decodeRow[Policy](r.Value)
-		return codec.Encode(&Policy{Number: p.Number, Settings: p.Settings, Operators: p.Operators, Threshold: p.Threshold})
+		return codec.Encode((*publicPolicy)(decodeRow[Policy](r.Value)))
 	case policyTailRow[0]:
 		t := decodeRow[policyTail](r.Value)
 		return codec.Encode(&policyTail{Protocol: t.Protocol, CopyRate: t.CopyRate, BalanceFloor: t.BalanceFloor, Confirm: t.Confirm,
@@ -89,6 +88,20 @@ func publicValue(r Row) []byte {
 		return r.Value
 	}
 	return nil
+}
+
+// publicPolicy codes the fields of a PolicyRow that every client may read. Every node downloads them
+// with each change of a client, so all numbers but the first are variable-length integers.
+type publicPolicy Policy
+
+func (p *publicPolicy) Code(c *codec.Coder) {
+	codec.Numbers(c, &p.Number) // for PolicyNumber
+	for _, s := range p.Settings.numeric() {
+		codec.Varint(c, s.value)
+	}
+	c.Text(&p.Settings.PreferredZone)
+	codec.List(c, &p.Operators, MaxPrincipals, codec.Hash)
+	codec.Varint(c, &p.Threshold)
 }
 
 // redact returns the value of a row's redaction, or nil if it needs none.
@@ -172,7 +185,7 @@ func (t *entryTree) ownEntry(key auth.PublicKey) Row {
 func (x *redaction) policyWith(own []byte) (value []byte, entryKey string, err error) {
 	var proof Proof
 	var p Policy
-	if codec.Decode(own, &proof) != nil || !proof.Verify(x.entries) || codec.Decode(x.public, &p) != nil {
+	if codec.Decode(own, &proof) != nil || !proof.Verify(x.entries) || codec.Decode(x.public, (*publicPolicy)(&p)) != nil {
 		return nil, "", ErrUnproven
 	}
 	if proof.Row.Value != nil {
