@@ -115,16 +115,14 @@ func locksMuch(op Txn) bool {
 }
 
 // encodeWrites returns the writer, the puts and the deletes of a branch for CommitPart, or nil if it has no writes.
-// The grants may change before the commit, so a compare names each key that is put with the right create.
+// The grants may change before the commit, which has no replies, so PrevKV marks the puts for which the client has only create.
+// The mark must add no bytes, because the writes are stored and decoded under the limits of an operation.
 func encodeWrites(branch []Op, by Writer, grants machine.Grants) []byte {
 	var writes Txn
 	for _, op := range branch {
 		switch op := op.(type) {
 		case Put:
-			if onlyCreates(grants, op.Key) {
-				writes.Compares = append(writes.Compares, Absent(op.Key))
-			}
-			op.PrevKV = false
+			op.PrevKV = onlyCreates(grants, op.Key)
 			writes.Then = append(writes.Then, op)
 		case DeleteRange:
 			op.PrevKV = false
@@ -138,6 +136,18 @@ func encodeWrites(branch []Op, by Writer, grants machine.Grants) []byte {
 	w := wire.Writer{B: by.appendTo(nil)}
 	writes.encode(&w)
 	return w.B
+}
+
+// takeCreateMarks removes the marks of encodeWrites, and returns the keys that had one.
+func takeCreateMarks(writes []Op) map[string]bool {
+	keys := map[string]bool{}
+	for i, op := range writes {
+		if put, ok := op.(Put); ok && put.PrevKV {
+			put.PrevKV = false
+			keys[string(put.Key)], writes[i] = true, put
+		}
+	}
+	return keys
 }
 
 // preview returns the replies that a flat branch would give, and writes nothing.
@@ -238,10 +248,7 @@ func (Machine) CommitPart(rows machine.Rows, call machine.Call, second int64) {
 		return
 	}
 	writes, ok := op.(Txn)
-	s.partCreates = map[string]bool{}
-	for _, c := range writes.Compares {
-		s.partCreates[string(c.Key)] = true
-	}
+	s.partCreates = takeCreateMarks(writes.Then)
 	if !ok || s.apply(writes.Then, make([]Reply, len(writes.Then))) != CodeOK {
 		panic("kv: a prepared part cannot be applied")
 	}

@@ -138,3 +138,18 @@ func TestRecoveryCompactsNoPermanentKeyspace(t *testing.T) {
 	x.expect(kv.CodeOK, x.root, past)
 	x.expect(kv.CodeCompacted, []byte("k"), past)
 }
+
+// The commit decodes the stored writes under the limit of an operation, so they must be no longer than the part.
+func TestLargestPartOfCreatedEntriesCommits(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.govern(machine.RightCreate, "k")
+	var part kv.Txn
+	for i := range kv.OpCeiling/kv.MaxKey - 2 {
+		part.Then = append(part.Then, kv.Put{Key: fmt.Appendf(nil, "%0*d", kv.MaxKey, i)})
+	}
+	_, parts := x.transaction(x.root, right, part, kv.Txn{})
+	x.expect(kv.CodeOK, x.root, kv.InShard{Op: parts[0]})
+	x.expect(kv.CodeOK, right, parts[1])
+	x.govern(machine.RightAdmin, "k")
+	x.expect(kv.CodePermanent, x.root, part.Then[len(part.Then)-1])
+}
