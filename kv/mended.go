@@ -131,7 +131,11 @@ func decodeBare(b []byte) Op {
 func (m *mended) Repeat(rows machine.Rows, call machine.Call, execute func() []byte) (certain bool) {
 	op, before := decodeBare(call.Op), readHead(rows)
 	s := newStore(rows, before, call)
-	dependent := m.depends(op, before, call.Grants) || s.definition().dependsOn(op, m.touches)
+	isCommit := len(afterWriter(call.Op)) < len(call.Op)
+	s.permanent = s.permanent && !isCommit // as in CommitPart
+	// A recounted key has lost its writer too, which said whether it is final.
+	lost := func(keys Interval) bool { return m.touches(keys) || s.permanent && len(keysIn(m.recounted, keys)) > 0 }
+	dependent := m.depends(op, before, call.Grants) || s.definition().dependsOn(op, lost)
 	if dependent || m.edited && s.deletesLongRange(op) { // the log does not say whether it waited
 		m.giveUp(rows, call, op)
 		return false
