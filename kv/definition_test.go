@@ -3,6 +3,7 @@ package kv_test
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
@@ -147,6 +148,28 @@ func TestDeleteInAPermanentKeyspaceLooksAtBoundedRows(t *testing.T) {
 	}
 	k.call.Permanent = true
 	k.answers(kv.CodeTooManyRows, kv.DeleteRange{Interval: kv.Prefix([]byte("0"))})
+}
+
+func TestRightToItsOwnKeyMakesAnEntryFinal(t *testing.T) {
+	k := tableKeyspace(t, "k")
+	k.call.Permanent = true
+	k.call.Grants = machine.Grants{Limited: true, All: machine.RightRead,
+		Prefixes: []machine.PrefixGrant{{Prefix: "ash/", Right: machine.RightCreate}, {Prefix: "ash/drafts/", Right: machine.RightWrite}}}
+	k.answers(kv.CodeOK, kv.Txn{Then: []kv.Op{putText("ash/1", "true"), putText("ash/drafts/1", "")}})
+	k.with(machine.RightAdmin, "").answers(kv.CodePermanent, putText("ash/1", "forged"))
+	k.answers(kv.CodeOK, deleteKey("ash/drafts/1"))
+}
+
+func TestSearchForFinalEntriesCountsTowardsATransactionsRows(t *testing.T) {
+	k := tableKeyspace(t, "k")
+	for i := range 1900 { // about 240,000 rows, which each delete passes twice in a permanent keyspace
+		k.answers(kv.CodeOK, putText(fmt.Sprintf("%08000d", i), ""))
+	}
+	deletes := kv.Txn{Then: slices.Repeat([]kv.Op{kv.DeleteRange{Interval: everything}}, 5)}
+	k.call.Permanent = true
+	k.answers(kv.CodeTooManyRows, deletes)
+	k.call.Permanent = false
+	k.answers(kv.CodeOK, deletes)
 }
 
 func TestPermanentKeyspaceKeepsAuthenticationButEnablesNone(t *testing.T) {

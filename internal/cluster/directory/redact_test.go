@@ -122,6 +122,17 @@ func TestConfinedClientVerifiesTheDirectoryWithoutNames(t *testing.T) {
 	}
 }
 
+func TestConfinedClientLearnsTheOperatorsAndTheirThreshold(t *testing.T) {
+	f := withTenants(t)
+	f.run(&directory.ChangeOperators{Threshold: 2})
+	c := f.copyFor(tenant.Key)
+	_, err := f.download(c, tenant.Key)
+	f.must(err)
+	if want, have := f.source.Policy, c.Policy; have.Threshold != want.Threshold || !slices.Equal(have.Operators, want.Operators) {
+		t.Errorf("the tenant knows of %d of %v, want %d of %v", have.Threshold, have.Operators, want.Threshold, want.Operators)
+	}
+}
+
 func TestOtherKeysGetTheWholeDirectory(t *testing.T) {
 	f := withTenants(t)
 	for _, reader := range []auth.PublicKey{key(0), key(operatorA), unconfined.Key} {

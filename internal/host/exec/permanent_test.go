@@ -153,3 +153,12 @@ func TestLargestPartOfCreatedEntriesCommits(t *testing.T) {
 	x.govern(machine.RightAdmin, "k")
 	x.expect(kv.CodePermanent, x.root, part.Then[len(part.Then)-1])
 }
+
+func TestElseOfAPartCreatesAPermanentEntry(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.govern(machine.RightCreate, directory.Permanent(left))
+	x.lock(left, kv.Txn{Compares: []kv.Compare{kv.ModIs([]byte("missing"), 9)}, Else: puts("created", "true").Then})()
+	x.govern(machine.RightAdmin, directory.Permanent(left))
+	x.requireValue(left, "created", "true")
+	x.expect(kv.CodePermanent, left, puts("created", "forged"))
+}
