@@ -98,6 +98,8 @@ func (r *reverter) summarize(span revert.Span, counts revert.Counts, resumed boo
 	if !span.By.IsZero() {
 		s.revertedClient = revertedClient{Client: r.culprit.Key.String(), ClientName: r.culprit.Name, User: r.byUser, Partial: counts.Listed() > 0}
 		text += r.clientLines(counts)
+	} else if counts.Left > 0 {
+		text += "\nA transaction that wrote one of the listed keys may be undone in part."
 	}
 	if s.DryRun && !span.Until.IsZero() { // the list cannot show the keys that the span has just missed
 		text += "\nWrites from " + span.Until.Format(time.RFC3339) + " on stay. If the mistake lasted into that second, give a later --until."
