@@ -84,7 +84,7 @@ func (d definition) adjustGrants() {
 func (d definition) adjustMissing() {
 	part := d.part()
 	if defines := part == tableIndex || part == tableHome; defines && d.missing.Right < machine.RightAdmin {
-		d.lack(machine.RightWrite, Interval{})
+		_ = d.lack(machine.RightWrite, Interval{}) // the caller has the code
 	}
 }
 

@@ -242,10 +242,7 @@ func (s *store) dispatch(op Op) (Reply, Code) {
 	case GetShard:
 		return s.shardReply(), CodeOK
 	case GetHistory:
-		if op.Final {
-			return s.finalHistory(op)
-		}
-		return s.getHistory(op), CodeOK
+		return op.run(s)
 	case SetRetention:
 		return s.setRetention(op)
 	case GetRetention:

@@ -198,3 +198,10 @@ func (s *store) secondsOf(revisions []int64) []int64 {
 	}
 	return seconds
 }
+
+func (op GetHistory) run(s *store) (Reply, Code) {
+	if op.Final {
+		return s.finalHistory(op)
+	}
+	return s.getHistory(op), CodeOK
+}

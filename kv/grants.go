@@ -191,7 +191,7 @@ func (c *grantCheck) allowsAccess(op Access) bool {
 
 // refuse reports false.
 func (c *grantCheck) refuse(right machine.Right, keys Interval) bool {
-	c.s.lack(right, keys)
+	_ = c.s.lack(right, keys) // checkGrants returns the code
 	return false
 }
 

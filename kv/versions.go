@@ -3,7 +3,6 @@ package kv
 import (
 	"bytes"
 	"cmp"
-	"math"
 
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/machine"
@@ -106,7 +105,7 @@ func (op Versions) run(s *store) (Reply, Code) {
 	p := versionPage{s: s, key: op.Key, from: op.From, room: min(s.room, firstPartBytes)}
 	p.reply.CompleteFrom, p.reply.Generation = p.completeFrom(), s.lineage().generation
 	if op.first() {
-		p.from = Position{cmp.Or(op.Revision, s.revision), math.MaxUint32}
+		p.from = Position{cmp.Or(op.Revision, s.revision), ^uint32(0)}
 		p.addPendingTombstone()
 	} else if !p.canResume() {
 		return nil, CodeFutureRevision

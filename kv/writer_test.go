@@ -69,23 +69,29 @@ func (r timedRows) settle() {
 	}
 }
 
+// expectWriter checks the writer of a key's newest version in each kind of read, and lets a second pass.
+func expectWriter(t *testing.T, r timedRows, key []byte, what string, want *kv.Writer) {
+	t.Helper()
+	last := kv.Position{Revision: r.versions(t, key).Events[0].KV.Mod}
+	read := func(op kv.Op) kv.Reply { return r.by(t, bob, kv.As{User: kv.Root, Op: op}).Reply }
+	changes := read(kv.Changes{From: last, To: last.Revision, Writers: true}).(kv.ChangesReply)
+	logged := read(kv.ChangeLog{Keys: kv.Key(key), From: last, To: last.Revision, Count: 1, Writers: true}).(kv.ChangeLogReply)
+	for _, got := range []*kv.Writer{r.versions(t, key).Events[0].Writer, changes.Events[0].Writer, logged.Changes[0].Writer} {
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("%s has the writer %+v, want %+v", what, got, want)
+		}
+	}
+	if unasked := read(kv.Changes{From: last, To: last.Revision}).(kv.ChangesReply); unasked.Events[0].Writer != nil {
+		t.Errorf("%s has a writer that was not asked for", what)
+	}
+	r.later(1000)
+}
+
 func TestEveryVersionNamesItsWriterAndCause(t *testing.T) {
 	r, key := newTimedRows(), []byte("k")
 	expect := func(what string, want *kv.Writer) {
 		t.Helper()
-		last := kv.Position{Revision: r.versions(t, key).Events[0].KV.Mod}
-		read := func(op kv.Op) kv.Reply { return r.by(t, bob, kv.As{User: kv.Root, Op: op}).Reply }
-		changes := read(kv.Changes{From: last, To: last.Revision, Writers: true}).(kv.ChangesReply)
-		logged := read(kv.ChangeLog{Keys: kv.Key(key), From: last, To: last.Revision, Count: 1, Writers: true}).(kv.ChangeLogReply)
-		for _, got := range []*kv.Writer{r.versions(t, key).Events[0].Writer, changes.Events[0].Writer, logged.Changes[0].Writer} {
-			if !reflect.DeepEqual(got, want) {
-				t.Errorf("%s has the writer %+v, want %+v", what, got, want)
-			}
-		}
-		if unasked := read(kv.Changes{From: last, To: last.Revision}).(kv.ChangesReply); unasked.Events[0].Writer != nil {
-			t.Errorf("%s has a writer that was not asked for", what)
-		}
-		r.later(1000)
+		expectWriter(t, r, key, what, want)
 	}
 	leased := func() {
 		r.by(t, bob, kv.Grant{ID: 1, TTL: 2})

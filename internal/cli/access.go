@@ -121,17 +121,21 @@ func (a *app) userCmd() *cobra.Command {
 		a.leaf("revoke-role NAME ROLE", "Revoke a role from a user", "ann clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.UserRevoke, User: args[0], Role: args[1]}, "Role %s is revoked from user %s", args[1], args[0])
 		}),
-		a.leaf("logout NAME", "End your login as a user, and delete its secret", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
-			_, revision, err := replied[kv.AccessReply](a.access(cmd.Context(), c, kv.Access{Do: kv.Logout, User: args[0]}))
-			if err == nil {
-				err = c.ControlPlane().ForgetLogin(string(a.table), args[0])
-			}
-			if err != nil {
-				return err
-			}
-			return a.tell(&jsonDone{a.header(c, revision)}, "Logged out")
-		}))
+		a.userLogoutCmd())
 	return cmd
+}
+
+func (a *app) userLogoutCmd() *cobra.Command {
+	return a.leaf("logout NAME", "End your login as a user, and delete its secret", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
+		_, revision, err := replied[kv.AccessReply](a.access(cmd.Context(), c, kv.Access{Do: kv.Logout, User: args[0]}))
+		if err == nil {
+			err = c.ControlPlane().ForgetLogin(string(a.table), args[0])
+		}
+		if err != nil {
+			return err
+		}
+		return a.tell(&jsonDone{a.header(c, revision)}, "Logged out")
+	})
 }
 
 func (a *app) userGetCmd() *cobra.Command {

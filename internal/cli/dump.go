@@ -73,9 +73,8 @@ func (a *app) dumpCmd() *cobra.Command {
 			if at.given() && (revision != 0 || cursor != "" || wantsPresent || printCursor) {
 				return usage("omit one of them", "--at excludes --rev, --cursor, --consistent and --print-cursor")
 			}
-			op := kv.Range{Revision: revision}
 			return a.withStoreOrItems(cmd.Context(), false, func(c *client.Client, s store) error {
-				d := dumper{app: a}
+				d, op := dumper{app: a}, kv.Range{Revision: revision}
 				if err := d.setFormat(cmd, s, format, &i); err != nil {
 					return err
 				}

@@ -14,7 +14,7 @@ func TestServerJudgesTheStatedProtocol(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close()
+	defer func() { _ = s.Close() }()
 	for _, offered := range [][]string{nil, {protocolName(Protocol - 1)}, {protocolPrefix + "many"}, {protocolName(1 << 16)}} {
 		raw, err := net.Dial("tcp", s.Addr().String())
 		if err != nil {

@@ -140,7 +140,7 @@ func TestOtherKeysGetTheWholeDirectory(t *testing.T) {
 		if _, err := f.download(c, tenant.Key); !errors.Is(err, directory.ErrRedacted) || c.Version != 0 {
 			t.Errorf("a liar has withheld rows from %.8s: %v", reader, err)
 		}
-		if _, err := f.download(c, reader); err != nil || c.Redacted || !reflect.DeepEqual(c.Snapshot.Policy, f.source.Policy) {
+		if _, err := f.download(c, reader); err != nil || c.Redacted || !reflect.DeepEqual(c.Policy, f.source.Policy) {
 			t.Errorf("%.8s has the policy %+v: %v", reader, c.Policy, err)
 		}
 	}

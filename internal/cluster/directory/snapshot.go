@@ -44,10 +44,7 @@ type Snapshot struct {
 
 // With returns the snapshot after trusted rows have changed. Both share the lists in which none has.
 func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
-	var touched [256]bool
-	for _, r := range rows {
-		touched[r.Key[0]] = true
-	}
+	touched := kindsOf(rows)
 	s.Version, s.Nodes, s.Groups = version, cloneIf(touched['n'], s.Nodes), cloneIf(touched['g'], s.Groups)
 	s.support, s.capacities = cloneIf(touched[supportPrefix], s.support), cloneIf(touched[capacityPrefix], s.capacities)
 	s.convictions, s.standing = cloneIf(touched[convictionPrefix], s.convictions), cloneIf(touched[standingPrefix], s.standing)
@@ -115,6 +112,14 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 		s.Policy.Logins.SingleUseOnly = singleUse
 	}
 	return &s
+}
+
+// kindsOf marks the first byte of each row's key.
+func kindsOf(rows []Row) (touched [256]bool) {
+	for _, r := range rows {
+		touched[r.Key[0]] = true
+	}
+	return touched
 }
 
 func (s *Snapshot) setConvictionRow(r Row) {

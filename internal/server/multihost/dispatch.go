@@ -214,11 +214,7 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 	case *control.GetSources:
 		return n.sources.Report(n.clock.wall, n.dir.Head.IsOperator(from), n.dir.Policy.Client(from))
 	case *control.GetRebuild:
-		report := n.rebuilder.describeRebuild(p.Group)
-		if report.Problem != "" && !n.dir.ShowsNamesTo(from) { // an error may name any keyspace
-			report.Problem = "only a key that is not confined to keyspaces can see the cause"
-		}
-		return report
+		return n.rebuildFor(from, p.Group)
 	case *control.GetKeyspaces:
 		return listKeyspaces(r, from, m)
 	case *control.GetLocks:
@@ -255,6 +251,15 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		}
 	}
 	return nil
+}
+
+// rebuildFor describes a group's rebuild, as far as a key may know it.
+func (n *Node) rebuildFor(from auth.PublicKey, group uint64) control.Message {
+	report := n.rebuilder.describeRebuild(group)
+	if report.Problem != "" && !n.dir.ShowsNamesTo(from) { // an error may name any keyspace
+		report.Problem = "only a key that is not confined to keyspaces can see the cause"
+	}
+	return report
 }
 
 // ownAccount returns what the driver reports, or nil if it has no such report.

@@ -48,7 +48,7 @@ func (e *examination) importedRoots() {
 			e.found(Note, e.command("status"), "root's password in keyspace %s was not checked: %s", keyspace, x.Error)
 			continue
 		}
-		fix := e.command("user passwd root --user root --keyspace "+shell.Word(x.Keyspace)) +
+		fix := e.command("user passwd root --user root --keyspace %s", shell.Word(x.Keyspace)) +
 			"  # without a login, run keyspace reset-access before it, and auth enable after it"
 		e.found(Problem, fix, "every copy of this client key can log in as root of keyspace %s, which has had no new password since its import", keyspace)
 	}
