@@ -42,6 +42,11 @@ func TestRequestCostCoversTheDecodedRequest(t *testing.T) {
 		"condition":   `"Item":{},"conditionexpression":"` + strings.Repeat("a=b OR ", 140) + `a=b"`,
 	} {
 		body := []byte(`{"TableName":"items",` + fields + `}`)
+		var first itemInput // fills the caches of the decoder and the parser, which no request pays for
+		if err := json.Unmarshal(body, &first); err != nil {
+			t.Fatal(err)
+		}
+		_, _ = first.parse(putWrite, nil)
 		runtime.GC() // a pool keeps its buffers for one more collection
 		before := liveBytes()
 		var in itemInput
