@@ -29,6 +29,17 @@ func TestConnectionLooksForASchemaOnce(t *testing.T) {
 	}
 }
 
+func TestProtectedTableIsNotDeleted(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	table, schema := m.create(byFirstPart), `{"format":1,"version":"v","key":{"partition":[{}]},"protected":true}`
+	_, _, err := table.Raw().Put(t.Context(), kv.Put{Key: []byte(schemaRow), Value: []byte(schema)})
+	m.must(err)
+	if err := table.Drop(t.Context()); !errors.Is(err, ErrDeletionProtected) {
+		t.Errorf("the deletion returns %v", err)
+	}
+	m.must(m.reopen().Raw().Drop(t.Context()))
+}
+
 func TestOnlyHarmlessWritesGoOnWhileTheSchemaCannotBeRead(t *testing.T) {
 	m := newModel(t, protocol.Newest)
 	table := m.create(byFirstPart)

@@ -77,6 +77,13 @@ func TestOnlyAReaderOfAllKeysGetsProofs(t *testing.T) {
 			t.Error("a reader of some keys has got a proof")
 		}
 	}
+	secret, err := client.NewSecret(c.ctx, "password")
+	check(t, err)
+	_, err = app.As(kv.Root).Execute(c.ctx, kv.Access{Do: kv.UserAdd, User: "bob", Secret: secret})
+	check(t, err)
+	if _, _, _, err := app.As("bob").GetVerified(c.ctx, []byte("docs/a"), client.VerifyOptions{}); !errors.Is(err, kv.CodeNotLoggedIn) {
+		t.Errorf("a user without a login: %v", err)
+	}
 	// These name no key, but their proofs show the first one.
 	for _, op := range []kv.Op{kv.GetShard{}, kv.As{User: "ann", Op: kv.GetShard{}}, kv.As{User: "ann", Op: kv.Txn{}}} {
 		if _, _, err := app.ReadVerified(c.ctx, kv.Machine{}, op.Encode(), proofOnly); !errors.Is(err, client.ErrNoProof) {
