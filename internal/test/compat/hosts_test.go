@@ -16,6 +16,7 @@ import (
 // serves without each host in turn, and the histories stay linearizable while all nodes of one host lie.
 func TestSixteenNodesOnFourHosts(t *testing.T) {
 	testenv.FullTier(t)
+	t.Parallel()
 	const hosts, each, keyspaces = 4, 4, 64
 	tagma, dir := testcluster.Tagma(t), filepath.Join(t.TempDir(), "cluster")
 	args, port := []string{"init", "--dir", dir, "--demo", "--group-size", "4"}, testport.Range(t, hosts*each)
