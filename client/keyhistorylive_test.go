@@ -61,7 +61,7 @@ func TestHistoryAndReceiptsNameEveryWriterDespiteALiar(t *testing.T) {
 		}
 		for i, cause := range []kv.Cause{kv.CauseClient, kv.CauseClient, kv.CauseTTL, kv.CauseClient} {
 			w := versions[i].Writer
-			if w == nil || w.Client != kv.WriterKeyOf(c.ControlPlane().Key()) || w.Cause != cause || time.Since(time.Unix(w.Second, 0)).Abs() > time.Hour {
+			if w == nil || w.Client != kv.WriterKey(c.ControlPlane().Key()) || w.Cause != cause || time.Since(time.Unix(w.Second, 0)).Abs() > time.Hour {
 				t.Errorf("version %d has the writer %+v", i, w)
 			}
 		}

@@ -19,7 +19,7 @@ var _ machine.Machine = Machine{}
 func newStore(rows machine.Rows, h head, call machine.Call) store {
 	return store{rows: rows, head: h, time: call.Time, now: call.Time - call.LeaseLag, keyspace: call.Keyspace, client: call.Principal, room: MaxPayload, left: boundless,
 		protocol: call.Protocol, floor: int64(call.Floor), limits: call.Limits, delegate: call.Delegate, loginPolicy: call.Logins,
-		grants: call.Grants, permanent: call.Permanent, cluster: call.Cluster, seq: call.Seq, author: Writer{Client: WriterKeyOf(call.Principal), Cause: CauseClient}}
+		grants: call.Grants, permanent: call.Permanent, cluster: call.Cluster, seq: call.Seq, author: Writer{Client: WriterKey(call.Principal), Cause: CauseClient}}
 }
 
 // Execute runs the operation that call.Op encodes and returns an encoded

@@ -24,11 +24,8 @@ type Writer struct {
 	Second int64
 }
 
-// WriterKey is the first 16 bytes of a client's public key.
-type WriterKey [16]byte
-
-// WriterKeyOf returns the part of a client's public key that its versions record.
-func WriterKeyOf(client auth.PublicKey) WriterKey { return WriterKey(client[:]) }
+// WriterKey is a client's public key.
+type WriterKey auth.PublicKey
 
 // String returns the key in hexadecimal.
 func (k WriterKey) String() string { return hex.EncodeToString(k[:]) }
@@ -63,7 +60,7 @@ func (c Cause) inherits() bool { return c == CauseLeaseExpired || c == CauseReco
 // A writer precedes the value of a version row and the writes of a prepared part, and follows the value of a
 // pending delete (docs/adr/0005-row-layout.md).
 //
-//	writer  flags 1, client 16, second 8, then length 1 and user if there is one
+//	writer  flags 1, client 32, second 8, then length 1 and user if there is one
 //
 // The flags have writerMark, which the first byte of no revision and of no operation has. So rows
 // with and without a writer lie side by side, and a scan that reads only row keys need not know of writers.

@@ -27,7 +27,7 @@ func writerOps() []kv.Op {
 		kv.Versions{Key: key.Key}, expired, kv.Txn{Else: []kv.Op{expired}}}
 }
 
-var ann, bob = auth.PublicKey{'a', 15: 1, 16: 2}, auth.PublicKey{'b'}
+var ann, bob = auth.PublicKey{'a', 31: 1}, auth.PublicKey{'b'}
 
 // by runs an operation of a client that has the delegate right.
 func (r timedRows) by(t testing.TB, client auth.PublicKey, op kv.Op) kv.Result {
@@ -43,7 +43,7 @@ func (r timedRows) by(t testing.TB, client auth.PublicKey, op kv.Op) kv.Result {
 
 // writerNow is what a client's version records at the present time.
 func (r timedRows) writerNow(client auth.PublicKey, why kv.Cause) *kv.Writer {
-	return &kv.Writer{Client: kv.WriterKeyOf(client), Cause: why, Second: r.g.call / 1000}
+	return &kv.Writer{Client: kv.WriterKey(client), Cause: why, Second: r.g.call / 1000}
 }
 
 // versions reads all pages of a key's history, as root if authentication is enabled.

@@ -13,7 +13,7 @@ import (
 func TestHistoryCommand(t *testing.T) {
 	t.Parallel()
 	d := newDynamoTable(t, nil)
-	key := kv.WriterKeyOf(d.client.ControlPlane().Key()).String()
+	key := kv.WriterKey(d.client.ControlPlane().Key()).String()
 	prints := func(line string, parts ...string) {
 		t.Helper()
 		out := d.output("", line)

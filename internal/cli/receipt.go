@@ -42,7 +42,7 @@ tolerated fewer faults. With --anchor, such keys and former owners prove nothing
 genesis is in a client directory, the receipt must also agree with the history there.`,
 		Example: `  tagma receipt verify greeting.json --genesis genesis.json
   tagma receipt verify greeting.json --genesis genesis.json --anchor anchor.json -w json
-  tagma receipt verify greeting.json --genesis genesis.json --name ash=3b6a27bcceb6a42d62a3a8d02a6f0d73`,
+  tagma receipt verify greeting.json --genesis genesis.json --name ash=3b6a27bcceb6a42d62a3a8d02a6f0d73653215771de243a63ac048a18b59da29`,
 		Args: args(1, 1, "a receipt file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("anchor") && anchor == "" {

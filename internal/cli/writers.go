@@ -13,14 +13,14 @@ import (
 // writerNames has the names of client keys, as far as a command knows them.
 type writerNames map[kv.WriterKey]string
 
-// parseWriterNames reads values of the form NAME=KEY. A key may be whole, or as much as a version records.
+// parseWriterNames reads values of the form NAME=KEY.
 func parseWriterNames(given []string) (writerNames, error) {
 	names := writerNames{}
 	for _, pair := range given {
 		at := strings.LastIndexByte(pair, '=')
 		key, err := hex.DecodeString(pair[at+1:])
-		if at < 1 || err != nil || len(key) < len(kv.WriterKey{}) {
-			return nil, usage("write NAME=KEY, with at least the first 32 digits of the client's public key", "--name %.80q is invalid", pair)
+		if at < 1 || err != nil || len(key) != len(kv.WriterKey{}) {
+			return nil, usage("write NAME=KEY, with all 64 digits of the client's public key", "--name %.80q is invalid", pair)
 		}
 		if other, named := names[kv.WriterKey(key)]; named && other != pair[:at] {
 			return nil, usage("give each key one name", "--name calls one key %q and %q", other, pair[:at])

@@ -42,16 +42,6 @@ func formerClient(r Row) (x NamedKey, ok bool) {
 	return x, x.Name != ""
 }
 
-// WithPrefix returns the keys that begin with some bytes, such as the 16 by which a version names its writer.
-func (all KnownClients) WithPrefix(prefix []byte) KnownClients {
-	from, _ := slices.BinarySearchFunc(all, prefix, func(x KnownClient, prefix []byte) int { return bytes.Compare(x.Key[:], prefix) })
-	to := from
-	for to < len(all) && bytes.HasPrefix(all[to].Key[:], prefix) {
-		to++
-	}
-	return all[from:to:to]
-}
-
 // Named returns the keys that have or had a name. A revoked key frees its name, and a restore may add a second key.
 func (all KnownClients) Named(name string) KnownClients {
 	return slices.DeleteFunc(slices.Clone(all), func(x KnownClient) bool { return x.Name != name })

@@ -134,15 +134,11 @@ func TestRevokedKeyKeepsItsName(t *testing.T) {
 	f.publish()
 	check := func(known directory.KnownClients, successor bool) {
 		t.Helper()
-		want := directory.KnownClients{{NamedKey: first.Keys[0], Former: true}}
-		if got := known.WithPrefix(first.Keys[0].Key[:16]); !slices.Equal(got, want) {
-			t.Errorf("the revoked key is %+v", got)
+		if !slices.Contains(known, directory.KnownClient{NamedKey: first.Keys[0], Former: true}) {
+			t.Errorf("the revoked key is not among %+v", known)
 		}
 		if got := known.Named("host-0"); len(got) != 2 || !slices.Contains(got, directory.KnownClient{NamedKey: second.Keys[0], Former: successor}) {
 			t.Errorf("the name has the keys %+v", got)
-		}
-		if got := known.WithPrefix(make([]byte, 16)); len(got) > 0 {
-			t.Errorf("an unknown key is %+v", got)
 		}
 	}
 	check(f.source.KnownClients(), false)

@@ -95,7 +95,7 @@ func TestBothBranchesOfAPartNameTheClientAndTheUser(t *testing.T) {
 		_, parts := x.transaction(left, right, part, kv.Txn{})
 		x.expect(kv.CodeOK, left, kv.As{User: kv.Root, Op: parts[0]})
 		x.expect(kv.CodeOK, right, parts[1])
-		if got := x.lastWriter(left); got.Client != kv.WriterKeyOf(x.client.Public()) || got.User != kv.Root {
+		if got := x.lastWriter(left); got.Client != kv.WriterKey(x.client.Public()) || got.User != kv.Root {
 			t.Errorf("the branch %s names %+v", branch, got)
 		}
 	}

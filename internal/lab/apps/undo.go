@@ -121,7 +121,7 @@ func (u *undo) checkWriter(ctx context.Context) error {
 	if len(h.Versions) == 0 || string(h.Versions[0].KV.Value) != undoBad["changed"] {
 		return model.Durability.Violated("the history of %s is %+v", key, h)
 	}
-	if w := h.Versions[0].Writer; w != nil && w.Client != kv.WriterKeyOf(route.ControlPlane().Key()) {
+	if w := h.Versions[0].Writer; w != nil && w.Client != kv.WriterKey(route.ControlPlane().Key()) {
 		return model.Durability.Violated("the history of %s names the writer %+v", key, w)
 	} else if w != nil && rand.IntN(2) == 0 {
 		u.by.Client = w.Client

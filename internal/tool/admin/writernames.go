@@ -2,11 +2,11 @@ package admin
 
 import "github.com/tagma-db/tagma/kv"
 
-// WriterNames is KnownClients as a map from what a version records of each key to its name.
+// WriterNames is KnownClients as a map from each key to its name.
 func (c *Conn) WriterNames() map[kv.WriterKey]string {
 	names := map[kv.WriterKey]string{}
 	for _, x := range c.KnownClients() {
-		names[kv.WriterKeyOf(x.Key)] = x.Name
+		names[kv.WriterKey(x.Key)] = x.Name
 	}
 	return names
 }

@@ -107,7 +107,7 @@ func TestPagingAndIdling(t *testing.T) {
 	if len(newer.Versions) != versionsPerPage || len(older.Versions) != 1 || older.Versions[0].Version != 2 || !older.Compacted {
 		t.Errorf("%d versions, then %+v", len(newer.Versions), older)
 	}
-	if w := newer.Versions[0].Writer; w == nil || w.Client != kv.WriterKeyOf(c.Client.ControlPlane().Key()).String() || w.Name == "" {
+	if w := newer.Versions[0].Writer; w == nil || w.Client != kv.WriterKey(c.Client.ControlPlane().Key()).String() || w.Name == "" {
 		t.Errorf("the newest version has the writer %+v", w)
 	}
 	testcluster.Await(t, func() error {

@@ -3,10 +3,10 @@ package revert
 import (
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -26,12 +26,10 @@ func (c Client) String() string {
 	return fmt.Sprintf("client %q (%s)", c.Name, c.Key)
 }
 
-// ParseKey reads a whole public key in hexadecimal, or the part of it that a version records.
-// It refuses the zero key, which stands for an unknown writer.
+// ParseKey reads a public key in hexadecimal. It refuses the zero key, which stands for an unknown writer.
 func ParseKey(text string) (_ kv.WriterKey, ok bool) {
 	raw, err := hex.DecodeString(text)
-	fits := len(raw) == len(kv.WriterKey{}) || len(raw) == len(auth.PublicKey{})
-	if err != nil || !fits {
+	if err != nil || len(raw) != len(kv.WriterKey{}) {
 		return kv.WriterKey{}, false
 	}
 	key := kv.WriterKey(raw)
@@ -42,8 +40,8 @@ func ParseKey(text string) (_ kv.WriterKey, ok bool) {
 // because a confined reader knows no others, and a restored keyspace may be from another cluster.
 func FindClient(known directory.KnownClients, given string) (Client, error) {
 	if key, ok := ParseKey(given); ok {
-		if same := known.WithPrefix(key[:]); len(same) == 1 {
-			return clientOf(same[0]), nil
+		if at := slices.IndexFunc(known, func(x directory.KnownClient) bool { return kv.WriterKey(x.Key) == key }); at >= 0 {
+			return clientOf(known[at]), nil
 		}
 		return Client{Key: key}, nil
 	}
@@ -57,7 +55,7 @@ func FindClient(known directory.KnownClients, given string) (Client, error) {
 	}
 	keys := make([]string, len(named))
 	for i, x := range named {
-		if keys[i] = kv.WriterKeyOf(x.Key).String(); x.Former {
+		if keys[i] = kv.WriterKey(x.Key).String(); x.Former {
 			keys[i] += " (revoked)"
 		}
 	}
@@ -65,5 +63,5 @@ func FindClient(known directory.KnownClients, given string) (Client, error) {
 }
 
 func clientOf(x directory.KnownClient) Client {
-	return Client{Key: kv.WriterKeyOf(x.Key), Name: x.Name, Revoked: x.Former}
+	return Client{Key: kv.WriterKey(x.Key), Name: x.Name, Revoked: x.Former}
 }

@@ -48,7 +48,7 @@ func (w *world) asClient(x directory.Client) (*world, Author) {
 	if w.store != nil {
 		other.store = store.New(other.client, w.scope.Keyspace, store.Options{})
 	}
-	return &other, Author{Client: kv.WriterKeyOf(key)}
+	return &other, Author{Client: kv.WriterKey(key)}
 }
 
 func TestRevertOfAClientSparesAllOtherWrites(t *testing.T) {
@@ -133,7 +133,7 @@ func TestRevertOfAClientRefusesChangesWithoutAWriter(t *testing.T) {
 	cluster := testcluster.Start(t, testcluster.PreviousGenesis(1), node.Options{})
 	w := newWorld(t, cluster, aTable)
 	w.write(values{"k": "good"})
-	span := Span{At: w.mark(), By: Author{Client: kv.WriterKeyOf(w.client.ControlPlane().Key())}}
+	span := Span{At: w.mark(), By: Author{Client: kv.WriterKey(w.client.ControlPlane().Key())}}
 	w.write(values{"k": "unknown"})
 	refused := func() (next time.Time) {
 		_, err := w.target().Plan(t.Context(), w.path, span, func(int64) {})
@@ -233,7 +233,7 @@ func TestReplayCannotPassAKeyOffAsNew(t *testing.T) {
 	forged := kv.KV{Key: []byte("k"), Value: []byte("bad"), Create: revision, Mod: revision, Version: 1}
 	_, err := w.client.Execute(w.Context(), kv.Replay{Events: []kv.Event{{KV: forged}}, Revision: revision})
 	w.must(err)
-	by := Author{Client: kv.WriterKeyOf(w.client.ControlPlane().Key())}
+	by := Author{Client: kv.WriterKey(w.client.ControlPlane().Key())}
 	w.run(w.plan(Span{At: at, By: by}), write, values{"k": "put"})
 	w.expect(values{"k": "good"})
 }

@@ -66,7 +66,7 @@ func TestCommandUndoesOneUserOfAClient(t *testing.T) {
 	t.Parallel()
 	c := newWorld(t, startCluster(t, 1, nil), aKeyspace).command(testcluster.Tagma(t))
 	c.write(values{"a": "good", "b": "good"})
-	key := kv.WriterKeyOf(c.client.ControlPlane().Key())
+	key := kv.WriterKey(c.client.ControlPlane().Key())
 	revert := fmt.Sprintf("revert --user root --at %s --client %s --by-user ", c.mark().Format(time.RFC3339), key)
 	c.cli = c.cli.Stdin("a long password\n")
 	for _, words := range []string{"user add root", "user grant-role root root", "user add ann", "user grant-role ann root", "auth enable",

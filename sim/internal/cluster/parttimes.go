@@ -78,7 +78,7 @@ func (k *keyspace) pairsAt(keys kv.Interval, at int64) []kv.KV {
 }
 
 // writerBytes is the length of what precedes the writes of a part that has no user, from protocol 9 on.
-const writerBytes = 25
+const writerBytes = 41
 
 // splitWriter takes the argument of CommitPart apart. No operation's code has the highest bit.
 func splitWriter(op []byte) (writer, writes []byte) {

@@ -91,7 +91,7 @@ func (u undo) namedChanges(keyspace string) (events []kv.Event) {
 		if u.honest[ownWrite{keyspace, e.KV.Mod}] {
 			want = u.owner.ControlPlane().Key()
 		}
-		if e.Writer == nil || e.Writer.Client != kv.WriterKeyOf(want) {
+		if e.Writer == nil || e.Writer.Client != kv.WriterKey(want) {
 			u.Fatalf("in %s, the change %+v names %+v, and not %s", keyspace, e, e.Writer, want)
 		}
 	}
@@ -122,7 +122,7 @@ func (u undo) fates(events []kv.Event) map[string]fate {
 		if f.present = describe(&e.KV); e.Deleted {
 			f.present = describe(nil)
 		}
-		if e.Writer.Client != kv.WriterKeyOf(u.thief.Client.Key) {
+		if e.Writer.Client != kv.WriterKey(u.thief.Client.Key) {
 			f.honest = f.present
 		} else if f.untainted == "" {
 			f.untainted = f.honest
@@ -136,7 +136,7 @@ func (u undo) checkRevert(scope revert.Scope, table *client.Table, events []kv.E
 	ctx, c := u.Context(), u.owner.Keyspace(scope.Keyspace)
 	target, err := revert.Open(c, table, scope, scope.Table == dynamoTable)
 	u.must(err)
-	plan, err := target.Plan(ctx, "", revert.Span{At: u.at, By: revert.Author{Client: kv.WriterKeyOf(u.thief.Client.Key)}}, func(int64) {})
+	plan, err := target.Plan(ctx, "", revert.Span{At: u.at, By: revert.Author{Client: kv.WriterKey(u.thief.Client.Key)}}, func(int64) {})
 	u.must(err)
 	defer plan.Close()
 	listed := map[string]revert.Reason{}
