@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -21,6 +22,9 @@ func StandIn(t *testing.T, answer func(keyspace string, op []byte, read bool) (r
 		return out
 	})
 }
+
+// StandInKey is the key of a client from StandIn.
+var StandInKey = auth.NewSigner(testKey(clientKey)).Public()
 
 // SkewClock makes the transactions of a connection behave as if this computer's clock were ahead by d.
 func SkewClock(c *Client, d time.Duration) { c.txns.skewMillis.Store(d.Milliseconds()) }

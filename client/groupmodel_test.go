@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/storage"
 	"github.com/tagma-db/tagma/internal/state/twophase"
@@ -65,7 +66,7 @@ func (k *modelSpace) Ledger(bool) *twophase.Ledger  { return k.ledger }
 func (*modelSpace) Protocol() int                   { return protocol.Newest }
 
 func (k *modelSpace) call(op []byte) machine.Call {
-	return machine.Call{Keyspace: []byte(k.name), Protocol: protocol.Newest, Op: op, Time: k.time()}
+	return machine.Call{Keyspace: []byte(k.name), Protocol: protocol.Newest, Principal: client.StandInKey, Op: op, Time: k.time()}
 }
 
 func newGroupModel(t *testing.T, seed uint64, counts map[string]int) *groupModel {
@@ -144,10 +145,16 @@ func (m *groupModel) slot(k *modelSpace, do func()) {
 	k.ledger.Save()
 }
 
+// send repeats a vote until it counts, because it may precede the coordinator's part.
 func (m *groupModel) send(n twophase.Notice) {
 	m.after(m.dice.Int64N(m.maxDelay), func() {
 		k := m.space(n.To)
-		m.slot(k, func() { k.ledger.Deliver(n) })
+		var counted bool
+		m.slot(k, func() { counted = k.ledger.Deliver(n) })
+		isVote := n.Kind.Plain() == twophase.VoteThen || n.Kind.Plain() == twophase.VoteElse
+		if isVote && !counted && m.now < n.Deadline {
+			m.after(100, func() { m.send(n) })
+		}
 	})
 }
 
@@ -272,14 +279,14 @@ func (m *groupModel) transfer() {
 		return
 	}
 	m.dice.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
-	manifest := twophase.Manifest{Nonce: [2]uint64{m.nonce}, Deadline: m.now + twophase.Window/2}
+	manifest := twophase.Manifest{Client: client.StandInKey, Nonce: [2]uint64{m.nonce}, Deadline: m.now + twophase.Window/2}
 	for _, k := range order {
 		manifest.Parts = append(manifest.Parts, twophase.Member{Keyspace: k.name, Digest: sha256.Sum256(parts[k].Encode())})
 	}
 	m.prepare(manifest.Encode(), order, 0, parts)
 }
 
-// prepare sends the parts in turn, so that no notice precedes its recipient's part, and cancels after a refusal.
+// prepare sends the parts in turn, and cancels after a refusal.
 func (m *groupModel) prepare(manifest []byte, order []*modelSpace, i int, parts map[*modelSpace]kv.Txn) {
 	result, _ := kv.DecodeResult(m.order(order[i], kv.Prepare{Manifest: manifest, Part: parts[order[i]]}.Encode()))
 	switch _, accepted := result.Reply.(kv.PrepareReply); {

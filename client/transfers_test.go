@@ -194,7 +194,7 @@ func (x *pastTrial) watchFrom(pairs []kv.KV, cursor string) {
 	}
 }
 
-// revertTo requires the total, unless transfers run and the revert lists a key as left.
+// revertTo requires the total. If transfers go on meanwhile, the revert may be refused.
 func (x *pastTrial) revertTo(at time.Time, busy bool) {
 	target, err := revert.Open(x.client, x.table, revert.Scope{Keyspace: "default", Table: "bank"}, false)
 	x.must(err)
@@ -207,13 +207,20 @@ func (x *pastTrial) revertTo(at time.Time, busy bool) {
 		return
 	}
 	defer plan.Close()
-	x.world.close()
-	counts, err := target.Run(x.Context(), plan, revert.Options{Write: true, Report: func(revert.Result) error { return nil }})
-	x.must(err)
-	if counts.Left > 0 && busy {
-		x.counts["reverts that list keys"]++
-		return
+	if x.dice.IntN(2) == 0 {
+		x.world.close()
 	}
+	counts, err := target.Run(x.Context(), plan, revert.Options{Write: true, Report: func(revert.Result) error { return nil }})
+	conflict, refused := errors.AsType[*revert.ConflictError](err)
+	switch {
+	case refused && busy && !conflict.Begun:
+		x.counts["reverts that meet a transfer"]++
+	case err != nil || counts.Left > 0:
+		x.Fatalf("the revert counts %+v (%v)", counts, err)
+	case busy && counts.Put > 0:
+		x.counts["reverts between transfers"]++
+	}
+	x.world.close()
 	now := x.requireTotal("the reverted table", x.world.balances())
 	if then != nil && !busy && !maps.Equal(now, x.past[at.Unix()]) {
 		x.Fatalf("the reverted table has %v, want %v", now, x.past[at.Unix()])
@@ -256,7 +263,7 @@ func TestPastHasWholeTransactions(t *testing.T) {
 			t.Errorf("%d %s succeed, and %d are refused", counts[what], what, counts[what+" refused"])
 		}
 	}
-	for _, what := range []string{"splits", "moves", "compactions", "late parts", "parts ahead of agreed time", "waits for votes"} {
+	for _, what := range []string{"splits", "moves", "compactions", "late parts", "parts ahead of agreed time", "waits for votes", "reverts that meet a transfer"} {
 		if counts[what] == 0 {
 			t.Errorf("there were no %s", what)
 		}

@@ -285,6 +285,7 @@ func (s *store) txn(op Txn) (Reply, Code) {
 		s.room /= 2 // each reply may also name a key to go on with
 	}
 	p.replies = make([]Reply, len(p.ops))
+	s.author.MultiKey = writesSeveral(p.ops)
 	if code := s.apply(p.ops, p.replies); code != CodeOK {
 		return nil, code
 	}

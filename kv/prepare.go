@@ -37,6 +37,7 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 	if !ok || ledger == nil {
 		return nil, CodeMalformed
 	}
+	s.author.MultiKey = true // the manifest does not say whether the other parts write
 	part := twophase.Part{Keys: s.wantedKeys(op.Part), Else: encodeWrites(op.Part.Else, s.writer(), s.grants), Caller: twophase.Caller{Owner: s.owner(), Ticket: op.Ticket}}
 	switch refusal := ledger.Refuses(m, s.client, sha256.Sum256(op.Part.Encode()), part.Keys); {
 	case op.Ticket != 0 && (refusal == twophase.Late || refusal == twophase.Unanswered):

@@ -20,6 +20,8 @@ type Writer struct {
 	Cause     Cause
 	// Created says that the client had only the right create for this key. In a permanent keyspace, such a version is final.
 	Created bool
+	// MultiKey says that the version is from a transaction with several writes, or from one across keyspaces or shards.
+	MultiKey bool
 	// Second is the time, in seconds since 1970. All parts of a transaction have the same.
 	Second int64
 }
@@ -69,7 +71,8 @@ const (
 	writerHasUser   = 0x40
 	writerDelegated = 0x20
 	writerCreated   = 0x10
-	writerCauseBits = 0x0f
+	writerMultiKey  = 0x08
+	writerCauseBits = 0x07
 
 	minWriter = 1 + len(WriterKey{}) + 8 // bytes
 )
@@ -104,6 +107,9 @@ func (w *Writer) appendTo(b []byte) []byte {
 	if w.Created {
 		flags |= writerCreated
 	}
+	if w.MultiKey {
+		flags |= writerMultiKey
+	}
 	out.U8(flags)
 	out.Raw(w.Client[:])
 	out.I64(w.Second)
@@ -117,7 +123,8 @@ func (w *Writer) appendTo(b []byte) []byte {
 // readWriter accepts only what appendTo makes of a recorded writer.
 func readWriter(r *wire.Reader) Writer {
 	flags := r.U8()
-	w := Writer{Cause: Cause(flags & writerCauseBits), Delegated: flags&writerDelegated != 0, Created: flags&writerCreated != 0}
+	w := Writer{Cause: Cause(flags & writerCauseBits), Delegated: flags&writerDelegated != 0,
+		Created: flags&writerCreated != 0, MultiKey: flags&writerMultiKey != 0}
 	copy(w.Client[:], r.Raw(len(w.Client)))
 	w.Second = r.I64()
 	hasUser := flags&writerHasUser != 0
@@ -190,6 +197,17 @@ func (s *store) writer() Writer {
 	return w
 }
 
+// writesSeveral reports whether more than one of a transaction's operations writes.
+func writesSeveral(ops []Op) bool {
+	writes := 0
+	for _, op := range ops {
+		if _, reads := op.(Range); !reads {
+			writes++
+		}
+	}
+	return writes > 1
+}
+
 // causing sets the cause of the following versions, until the caller calls restore.
 func (s *store) causing(c Cause) (restore func()) {
 	before := s.author.Cause
@@ -206,6 +224,6 @@ func (s *store) inheritWriter(w Writer, key []byte, replaced suffix) Writer {
 // inheriting is inheritWriter for the value of the replaced version's row.
 func (w Writer) inheriting(replaced []byte) Writer {
 	heir := writerOf(replaced)
-	heir.Cause, heir.Second = w.Cause, w.Second
+	heir.Cause, heir.Second, heir.MultiKey = w.Cause, w.Second, false
 	return heir
 }

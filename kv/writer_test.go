@@ -103,6 +103,7 @@ func TestEveryVersionNamesItsWriterAndCause(t *testing.T) {
 			r.settle()
 		}
 	}
+	putAndDelete := []kv.Op{kv.Put{Key: []byte("z")}, kv.DeleteRange{Interval: kv.Key(key)}}
 	r.g.version = protocol.V8
 	leased()
 	r.g.version = protocol.V9
@@ -120,7 +121,17 @@ func TestEveryVersionNamesItsWriterAndCause(t *testing.T) {
 	r.by(t, bob, kv.DeleteRange{Interval: everything, Expired: true})
 	expect("a delete for a TTL", r.writerNow(bob, kv.CauseTTL))
 	r.by(t, ann, kv.Txn{Then: []kv.Op{kv.DeleteRange{Interval: kv.Key([]byte("other")), Expired: true}, kv.Put{Key: key}}})
-	expect("a put after such a delete", r.writerNow(ann, kv.CauseClient))
+	several := r.writerNow(ann, kv.CauseClient)
+	several.MultiKey = true
+	expect("a put after such a delete", several)
+	r.by(t, ann, kv.Txn{Then: []kv.Op{kv.Range{Interval: everything}, kv.Put{Key: key}}, Else: putAndDelete})
+	expect("the only write of a transaction", r.writerNow(ann, kv.CauseClient))
+	r.by(t, bob, kv.Grant{ID: 1, TTL: 2})
+	r.by(t, ann, kv.Txn{Then: []kv.Op{kv.Put{Key: key, Lease: 1}, kv.Txn{Then: putAndDelete[:1]}}})
+	several.Second = r.writerNow(ann, kv.CauseClient).Second
+	expect("a put beside a nested one", several)
+	expire()
+	expect("the expiry of such a put", r.writerNow(ann, kv.CauseLeaseExpired))
 	r.by(t, ann, kv.As{User: "anybody", Op: kv.Put{Key: key}})
 	expect("a put for a user, without authentication", r.writerNow(ann, kv.CauseClient))
 

@@ -24,10 +24,15 @@ It puts the old value of each key that has changed since, and then deletes the k
 that did not exist. Without --yes, it only lists what it would do.
 
 These are ordinary writes: watchers see them, and a revert can itself be reverted.
-It may also undo the writes of the second before --at. It undoes a transaction across
-the shards of a table wholly or not at all, apart from the keys that it lists as left.
+It may also undo the writes of the second before --at.
 The writes of the whole second of --until stay, so give a time after the mistake's end.
 Users, roles and leases stay as they are.
+
+Revert keeps every write that follows its plan. If that would undo only a part of a
+transaction, such as one side of a transfer, it refuses. Stop the writers and repeat it,
+or give --partial to leave those keys. Each write to a DynamoDB table with an index is
+a transaction. If those keys are too many to restore in one transaction, a writer that
+starts later can stop the revert halfway. Stop that writer, cancel, and revert again.
 
 With --client, revert undoes only the changes of one client key, whatever their cause.
 A key gets back the version that the client has replaced, even if the client has attached
@@ -71,6 +76,7 @@ type revertFlags struct {
 	client, byUser   string
 	yes, cancel      bool
 	leased, recreate bool
+	partial          bool
 }
 
 func (a *app) revertCmd() *cobra.Command {
@@ -101,6 +107,7 @@ func (a *app) revertCmd() *cobra.Command {
 	f.BoolVar(&flags.yes, "yes", false, "write the old values")
 	f.BoolVar(&flags.leased, "leased", false, "include keys whose lease still lives; a lock of your own design may then get two holders")
 	f.BoolVar(&flags.recreate, "recreate", false, "also put the unproven keys, which may undo a delete that followed the plan")
+	f.BoolVar(&flags.partial, "partial", false, "leave keys that were written after the plan, even if that undoes a transaction in part")
 	f.StringVar(&flags.plan, "plan", "", "`file` for the plan (default: one in the client directory)")
 	f.BoolVar(&flags.cancel, "cancel", false, "delete the plan of an unfinished revert")
 	return cmd
@@ -249,13 +256,16 @@ func (r *reverter) runPlan(ctx context.Context, target *revert.Target, p *revert
 		r.warn(r.cmd, beforeUpgrade(p.Span().At)+" can be undone in part")
 	}
 	list := newRevertList(r, p.Keys())
-	options := revert.Options{Write: r.yes, Leased: r.leased, Recreate: r.recreate, Revoked: r.culprit.Revoked, Report: list.add}
+	options := revert.Options{Write: r.yes, Leased: r.leased, Recreate: r.recreate, Partial: r.partial, Revoked: r.culprit.Revoked, Report: list.add}
 	counts, err := target.Run(ctx, p, options)
 	if ended := list.end(); err == nil {
 		err = ended
 	}
 	if err == nil {
 		err = r.summarize(p.Span(), counts, resumed)
+	}
+	if conflict, ok := errors.AsType[*revert.ConflictError](err); ok {
+		return r.explainConflict(conflict, p, resumed)
 	}
 	if err != nil {
 		return r.explainStop(err, p, resumed)
@@ -310,7 +320,7 @@ func (r *reverter) command(span revert.Span, more ...string) string {
 }
 
 func (r *reverter) cancelCommand() string {
-	given := recovercmd.GivenFlags(r.cmd, "at", "until", "client", "by-user", "yes", "leased", "recreate",
+	given := recovercmd.GivenFlags(r.cmd, "at", "until", "client", "by-user", "yes", "leased", "recreate", "partial",
 		"user", "timeout", "via", "trust-age", "write-out")
 	return "tagma revert " + shell.Line(append(given, "--cancel")...)
 }

@@ -26,6 +26,7 @@ type change struct {
 	Last         int64           // the revision of the last event
 	InSpan       bool            // the first event is before Span.Until
 	Later        bool            // the last event is not
+	MultiKey     bool            // some event is from a transaction with several keys
 	Value        disksort.Extent // the old one
 	HasOld       bool            // otherwise Old and Value are not set
 }
@@ -71,6 +72,7 @@ func (c *changedKeys) add(e *kv.Event) error {
 		c.keys.Add(e.KV.Key, k)
 	}
 	k.Last, k.Later, k.Present = e.KV.Mod, !inSpan, state{}
+	k.MultiKey = k.MultiKey || isMultiKey(e)
 	if !e.Deleted {
 		k.Present = stateOf(&e.KV)
 	}
@@ -98,6 +100,7 @@ func (c *changedKeys) keepOld(k *change, e *kv.Event) (err error) {
 func (c *changedKeys) entries(yield func(*entry) error) error {
 	join := func(earlier, later *change) {
 		earlier.Last, earlier.Later, earlier.Present = later.Last, later.Later, later.Present
+		earlier.MultiKey = earlier.MultiKey || later.MultiKey
 	}
 	return c.keys.Each(join, func(key string, k *change) error {
 		switch {
@@ -118,7 +121,7 @@ func (c *changedKeys) entries(yield func(*entry) error) error {
 
 func (c *changedKeys) entryOf(key string, k *change) (*entry, error) {
 	e := &entry{Key: []byte(key), Missing: !k.Present.Exists, Lease: k.Present.Lease,
-		Changed: k.Last, Planned: max(c.now.Revision, k.Last), Later: k.Later}
+		Changed: k.Last, Planned: max(c.now.Revision, k.Last), Later: k.Later, MultiKey: k.MultiKey}
 	if !k.Old.Exists {
 		return e, nil
 	}

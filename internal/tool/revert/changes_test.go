@@ -29,6 +29,7 @@ func atRevisions(from, until, now int64) bounds {
 // randomHistory returns the events after b.from, and the entries that undo them.
 func randomHistory(dice *rand.Rand, b bounds) (events []kv.Event, want []*entry) {
 	pairs, last, inSpan := map[string]*kv.KV{}, map[string]int64{}, map[string]bool{}
+	multiKey := map[string]bool{}
 	var then map[string]*kv.KV
 	for revision := int64(1); revision <= b.now.Revision; revision++ {
 		key := fmt.Sprint("k", dice.IntN(40))
@@ -43,6 +44,8 @@ func randomHistory(dice *rand.Rand, b bounds) (events []kv.Event, want []*entry)
 			then = maps.Clone(pairs)
 			continue
 		}
+		e.Writer = &kv.Writer{MultiKey: dice.IntN(4) == 0}
+		multiKey[key] = multiKey[key] || e.Writer.MultiKey
 		events = append(events, e)
 		last[key] = revision
 		inSpan[key] = inSpan[key] || revision <= b.until.Revision
@@ -54,6 +57,7 @@ func randomHistory(dice *rand.Rand, b bounds) (events []kv.Event, want []*entry)
 			continue
 		}
 		e := &entry{Key: []byte(key), Missing: now == nil, Changed: last[key], Planned: b.now.Revision, Later: last[key] > b.until.Revision}
+		e.MultiKey = multiKey[key]
 		if old != nil {
 			e.Old = &oldValue{old.Value, old.Lease}
 		}

@@ -113,7 +113,7 @@ func TestEntriesUndoOneClientWithAnyMemory(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("seed %d: the plan is\n%s\nwant\n%s(%v)", seed, encodePlan(t, header{}, got...), encodePlan(t, header{}, want...), err)
 		}
-		h := header{Format: clientFormat, Span: Span{By: by}}
+		h := header{Format: format, Span: Span{By: by}}
 		if read, entries, err := decodePlan(encodePlan(t, h, got...)); err != nil || !read.Repeats(h.Span) || !reflect.DeepEqual(entries, got) {
 			t.Fatalf("seed %d: the plan is read back as %+v (%v)", seed, read, err)
 		}

@@ -106,6 +106,9 @@ func testKills(c command) {
 	var writers sync.WaitGroup
 	defer writers.Wait()
 	args := c.line("revert --yes --leased -w json --at " + at.Format(time.RFC3339))
+	if c.besideWriters().Partial {
+		args = append(args, "--partial")
+	}
 	c.killWhen(args, func() bool {
 		_, err := os.Stat(c.path + files.PartialSuffix)
 		return err == nil || c.planned()

@@ -19,9 +19,8 @@ import (
 // A plan has one JSON object on each line: a header, an entry for each key, and a seal. The seal is the SHA-256 of
 // the lines before it as this package encodes them, so other line endings or spaces do no harm, and any other edit shows.
 const (
-	format = 1
-	// clientFormat is that of a plan with an Author. A release that cannot read it would not know which keys to leave.
-	clientFormat = 2
+	// Format 1 has no Author, and marks no entry as MultiKey.
+	format = 2
 
 	// maxLine has room for the largest key and value in base64.
 	maxLine = (kv.MaxKey+kv.OpCeiling)/3*4 + 4<<10
@@ -88,6 +87,7 @@ type entry struct {
 	Planned int64     `json:"planned"`          // the revision of its shard at the plan
 	Later   bool      `json:"later,omitzero"`   // it was written again after Span.Until
 
+	MultiKey    bool `json:"multi_key,omitzero"`   // a change that it undoes is from a transaction with several keys
 	Overwritten bool `json:"overwritten,omitzero"` // another writer has written it after Span.By
 	Interleaved bool `json:"interleaved,omitzero"` // Old is the version of another writer, and follows a change of Span.By
 }
@@ -179,7 +179,7 @@ func (d *decoder) verify() (h header, entries int64, _ error) {
 		return h, 0, err
 	case l.Header == nil || l.Header.Format < 1:
 		return h, 0, errors.New("it is not the header of a plan")
-	case l.Header.Format > clientFormat:
+	case l.Header.Format > format:
 		return h, 0, errNewerFormat
 	}
 	h = *l.Header

@@ -58,7 +58,7 @@ const storedPlan = `{"revert":{"format":1,"cluster":"c1","keyspace":"Y3Jt","tabl
 
 func TestStoredPlan(t *testing.T) {
 	want := sampleHeader
-	want.Table, want.TableID = "t", "id"
+	want.Format, want.Table, want.TableID = 1, "t", "id"
 	want.Until = want.At.Add(time.Minute)
 	if h, entries, err := decodePlan(storedPlan); err != nil || !reflect.DeepEqual(h, want) || !reflect.DeepEqual(entries, sampleKeys) {
 		t.Errorf("the header is %+v, with %d entries (%v)", h, len(entries), err)
@@ -91,7 +91,7 @@ func TestDamagedPlanIsRefused(t *testing.T) {
 		}
 	}
 	lines, newer := strings.SplitAfter(text, "\n"), sampleHeader
-	newer.Format = clientFormat + 1
+	newer.Format = format + 1
 	for want, damaged := range map[string]string{
 		"line 4: the checksum":   strings.Replace(text, lines[2], "", 1),
 		"line 5: the checksum":   strings.Replace(text, `"planned":9`, `"planned":10`, 1),

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
@@ -83,15 +84,19 @@ func (w *itemWriter) check(e *entry, now *kv.KV) Reason {
 	return ""
 }
 
-func (w *itemWriter) write(ctx context.Context, e *entry, condition kv.Compare) (Reason, error) {
-	old, err := w.oldItem(e)
-	if err != nil {
-		return "", err
+func (w *itemWriter) write(ctx context.Context, steps ...step) (Reason, error) {
+	changes := make([]store.Conditional, len(steps))
+	for i, s := range steps {
+		old, err := w.oldItem(s.entry)
+		if err != nil {
+			return "", err
+		}
+		restore := func(*schema.Table, attr.Map) (attr.Map, error) { return old, nil }
+		changes[i] = store.Conditional{Change: store.Change{Ref: store.Ref{Table: w.table, Row: s.Key}, Apply: restore}, If: s.condition}
 	}
-	restore := func(*schema.Table, attr.Map) (attr.Map, error) { return old, nil }
-	outcome, err := w.store.WriteIf(ctx, store.Change{Ref: store.Ref{Table: w.table, Row: e.Key}, Apply: restore}, condition)
+	outcome, err := w.store.WriteIf(ctx, changes...)
 	switch {
-	case errors.Is(err, kv.CodeTooLarge):
+	case exceedsTransaction(err), apierr.Is(err, apierr.Validation): // the latter for store.MaxRoutes
 		return TooLarge, nil
 	case err != nil || outcome.Written:
 		return "", err

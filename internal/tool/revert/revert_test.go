@@ -120,7 +120,7 @@ func testRivals(w *world, late bool) {
 			rival([]byte(row))
 		}
 	}
-	got, err := w.tryRun(target, p, write)
+	got, err := w.tryRun(target, p, w.besideWriters())
 	if w.must(err); !maps.Equal(got, results) {
 		w.Errorf("the results are %v", got)
 	}

@@ -19,6 +19,7 @@ type Options struct {
 	Leased   bool // include the keys whose lease still lives, unless they belong to a lock
 	Recreate bool // put the keys that would be left as Unproven
 	Revoked  bool // the key of Span.By is revoked, so it holds no lock any more
+	Partial  bool // leave a key that was written since the plan, even if that undoes a transaction in part
 	// Report gets each key's result, puts before deletes, from one goroutine. An error ends the run.
 	Report func(Result) error
 }
@@ -36,6 +37,11 @@ func (t *Target) Run(ctx context.Context, p *Plan, o Options) (Counts, error) {
 		}
 		r.writer = items
 	}
+	if r.guarding = o.Write && !o.Partial; r.guarding {
+		if err := r.writeTogether(ctx, p); err != nil {
+			return Counts{}, err
+		}
+	}
 	if err := r.pass(ctx, p, Put); err != nil {
 		return r.counts, err
 	}
@@ -51,14 +57,22 @@ type runner struct {
 	counts Counts
 
 	ofClient bool // the plan has an Author
+
+	guarding bool              // a MultiKey entry that was written since the plan ends the run
+	settled  map[string]Result // by key, the entries that writeTogether has dealt with; at most one batch
 }
 
 // pass settles the entries that need one kind of write.
 func (r *runner) pass(ctx context.Context, p *Plan, kind Action) error {
+	return eachBatch(p, func(e *entry) bool { return e.action() == kind }, func(batch []*entry) error { return r.settleAll(ctx, batch) })
+}
+
+// eachBatch yields the wanted entries of a plan in batches, none of which is empty.
+func eachBatch(p *Plan, wanted func(*entry) bool, yield func([]*entry) error) error {
 	var batch []*entry
 	size := 0
 	err := eachEntry(p.reader(), func(e *entry) error {
-		if e.action() != kind {
+		if !wanted(e) {
 			return nil
 		}
 		batch = append(batch, e)
@@ -71,12 +85,12 @@ func (r *runner) pass(ctx context.Context, p *Plan, kind Action) error {
 		}
 		full := batch
 		batch, size = nil, 0
-		return r.settleAll(ctx, full)
+		return yield(full)
 	})
-	if err != nil {
+	if err != nil || len(batch) == 0 {
 		return err
 	}
-	return r.settleAll(ctx, batch)
+	return yield(batch)
 }
 
 // settleAll settles entries concurrently, and reports them in order. None starts after the first error.

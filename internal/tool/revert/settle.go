@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -13,8 +14,8 @@ import (
 type writer interface {
 	// check returns why a key cannot go from its present pair, which may be nil, to its old state, or nothing.
 	check(e *entry, now *kv.KV) Reason
-	// write writes if a condition holds. It returns Changed if that does not, or another reason for which it was refused.
-	write(ctx context.Context, e *entry, condition kv.Compare) (Reason, error)
+	// write takes all steps in one transaction, or none. It returns Changed if a condition fails, or another reason for which it was refused.
+	write(ctx context.Context, steps ...step) (Reason, error)
 	// name returns Result.Item.
 	name(row []byte) []byte
 }
@@ -40,37 +41,66 @@ type sighting struct {
 	untouched bool   // the history proves that nobody has written it since the plan
 }
 
+// step is what a revert is about to do with a key.
+type step struct {
+	*entry
+	result    Result
+	condition kv.Compare // of the write, if the action is one
+	// transacted says that the key has its old state from somebody's transaction, and not from the revert.
+	transacted bool
+}
+
+func (s step) writes() bool { return s.result.Action == Put || s.result.Action == Delete }
+
+// examine finds the step that a key needs now, and writes nothing.
+func (r *runner) examine(ctx context.Context, e *entry) (s step, _ error) {
+	now, err := r.look(ctx, e)
+	if err != nil {
+		return s, err
+	}
+	s = step{entry: e, result: Result{Key: e.Key, Item: r.writer.name(e.Key), Action: Leave}}
+	if e.isOld(now.pair) {
+		s.result.Action = Done
+		if r.guards(e) {
+			s.transacted, err = r.lastTransacted(ctx, e)
+		}
+		return s, err
+	}
+	if s.condition, s.result.Reason, err = r.decide(ctx, e, now); s.result.Reason == "" {
+		s.result.Action = e.action()
+	}
+	return s, err
+}
+
 // settle gives one key its old state, or finds why not.
 func (r *runner) settle(ctx context.Context, e *entry) (Result, error) {
-	result := Result{Key: e.Key, Action: Leave}
+	if result, ok := r.settled[string(e.Key)]; ok {
+		return result, nil
+	}
+	var s step
 	// If the condition fails, a second look tells another writer from a second revert, and from a compaction.
 	for range 2 {
-		now, err := r.look(ctx, e)
-		if err != nil {
+		var err error
+		if s, err = r.examine(ctx, e); err != nil {
 			return Result{}, err
 		}
-		result.Item = r.writer.name(e.Key)
-		if e.isOld(now.pair) {
-			result.Action, result.Reason = Done, ""
-			return result, nil
+		if !s.writes() || !r.Write {
+			break
 		}
-		condition, reason, err := r.decide(ctx, e, now)
-		if result.Reason = reason; err != nil || reason != "" {
-			return result, err
+		if s.result.Reason, err = r.writer.write(ctx, s); err != nil {
+			return Result{}, err
 		}
-		if r.Write {
-			if result.Reason, err = r.writer.write(ctx, e, condition); err != nil {
-				return Result{}, err
-			}
+		if s.result.Reason != "" {
+			s.result.Action = Leave
 		}
-		if result.Reason == "" {
-			result.Action = e.action()
-		}
-		if result.Reason != Changed {
+		if s.result.Reason != Changed {
 			break
 		}
 	}
-	return result, nil
+	if r.guards(e) && (s.transacted || s.result.Reason == Changed) {
+		return Result{}, &ConflictError{Result: s.result, Begun: true}
+	}
+	return s.result, nil
 }
 
 func (r *runner) look(ctx context.Context, e *entry) (sighting, error) {
@@ -159,22 +189,29 @@ type keyWriter struct{ rows rows }
 func (keyWriter) check(*entry, *kv.KV) Reason { return "" }
 func (keyWriter) name([]byte) []byte          { return nil }
 
-func (w keyWriter) write(ctx context.Context, e *entry, condition kv.Compare) (Reason, error) {
-	var op kv.Op = kv.DeleteRange{Interval: kv.Key(e.Key)}
-	if e.Old != nil {
-		op = kv.Put{Key: e.Key, Value: e.Old.Value, Lease: e.Old.Lease}
+func (w keyWriter) write(ctx context.Context, steps ...step) (Reason, error) {
+	var txn kv.Txn
+	for _, s := range steps {
+		var op kv.Op = kv.DeleteRange{Interval: kv.Key(s.Key)}
+		if s.Old != nil {
+			op = kv.Put{Key: s.Key, Value: s.Old.Value, Lease: s.Old.Lease}
+		}
+		txn.Compares, txn.Then = append(txn.Compares, s.condition), append(txn.Then, op)
 	}
-	reply, _, err := w.rows.Txn(ctx, kv.Txn{Compares: []kv.Compare{condition}, Then: []kv.Op{op}})
+	reply, _, err := w.rows.Txn(ctx, txn)
 	switch {
+	case errors.Is(err, client.ErrIncomplete): // it has committed, and only the counts of its deletes are missing
+		err = nil
 	case errors.Is(err, kv.CodeLeaseNotFound):
 		return LeaseEnded, nil
 	case errors.Is(err, kv.CodeLeaseFull):
 		return LeaseFull, nil
-	case errors.Is(err, kv.CodeTooLarge):
+	case exceedsTransaction(err):
 		return TooLarge, nil
 	case errors.Is(err, kv.CodePermanent):
 		return Permanent, nil
-	case err == nil && !reply.Succeeded:
+	}
+	if err == nil && !reply.Succeeded {
 		return Changed, nil
 	}
 	return "", err

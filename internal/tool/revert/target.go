@@ -49,6 +49,7 @@ func (s Scope) equal(other Scope) bool {
 type rows interface {
 	Txn(context.Context, kv.Txn) (kv.TxnReply, int64, error)
 	Range(context.Context, kv.Range) (kv.RangeReply, int64, error)
+	KeyHistory(ctx context.Context, key []byte, cursor string) (client.KeyHistory, error)
 }
 
 // Target is a keyspace or a table that can be reverted.
@@ -80,9 +81,6 @@ func (t *Target) header(span Span) header {
 		Table: t.scope.Table, Prefix: t.scope.Prefix, Items: t.items, Span: span}
 	if t.table != nil {
 		h.TableID = t.table.ID()
-	}
-	if !span.By.IsZero() {
-		h.Format = clientFormat
 	}
 	return h
 }

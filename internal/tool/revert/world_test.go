@@ -275,6 +275,9 @@ func (w *world) run(p *Plan, o Options, want values) {
 	}
 }
 
+// besideWriters has the options with which a run leaves the keys that others write. Only an item with an index entry needs Partial.
+func (w *world) besideWriters() Options { return Options{Write: true, Partial: w.store != nil} }
+
 // racingRows lets a rival act once for each key, just after the revert has looked at it.
 type racingRows struct {
 	rows

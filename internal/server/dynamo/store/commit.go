@@ -49,7 +49,7 @@ type item struct {
 	written  bool
 	expired  bool // the last change that was written is an Expiry
 
-	conditions []kv.Compare // on the row, beside its revision
+	conditions []kv.Compare // of a write to the row, beside its revision
 }
 
 // apply evaluates a change on top of the earlier ones of this attempt.
@@ -70,10 +70,11 @@ func (it *item) apply(c *Change) Outcome {
 
 // txn returns the item's share of a transaction.
 func (it *item) txn(unchanged kv.Compare, writes bool) kv.Txn {
-	op := kv.Txn{Compares: append([]kv.Compare{unchanged}, it.conditions...)}
+	op := kv.Txn{Compares: []kv.Compare{unchanged}}
 	if !writes || !it.written {
 		return op
 	}
+	op.Compares = append(op.Compares, it.conditions...)
 	op.Then = it.guard.table.Schema.EntryChanges(it.row, it.old, it.new)
 	if it.new == nil {
 		op.Then = append(op.Then, kv.DeleteRange{Interval: kv.Key(it.row), Expired: it.expired})

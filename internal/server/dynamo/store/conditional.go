@@ -20,25 +20,39 @@ func (s *Store) Adopt(ctx context.Context, stored string, rows *client.Table) (*
 	return t, nil
 }
 
-// WriteIf is Write for a change that also needs a condition on its item's row. If that fails, the outcome is empty.
-// The change shares no commit with others, because their writes would not show in the row.
-func (s *Store) WriteIf(ctx context.Context, change Change, condition kv.Compare) (Outcome, error) {
+// Conditional is a change that needs a condition on its item's row.
+type Conditional struct {
+	Change
+	If kv.Compare
+}
+
+// WriteIf carries out changes to different items atomically, if all their conditions hold. It returns the outcome of
+// the first change that cannot be made, or else of the last. If a condition fails, the outcome is empty.
+// The changes share no commit with others, because their writes would not show in the rows.
+func (s *Store) WriteIf(ctx context.Context, changes ...Conditional) (Outcome, error) {
 	c := commit{store: s}
-	it := c.add(change.Ref)
-	it.conditions = []kv.Compare{condition}
+	checks := make([]client.Part, len(changes))
+	for i, change := range changes {
+		conditions := []kv.Compare{change.If}
+		c.add(change.Ref).conditions = conditions
+		checks[i] = change.Table.rows.Part(kv.Txn{Compares: conditions})
+	}
 	var outcome Outcome
 	var checkErr error
 	c.evaluate = func() bool {
 		outcome = Outcome{}
-		if c.lost { // if the condition was the cause, every further attempt would lose too
-			var reply kv.TxnReply
-			reply, _, checkErr = change.Table.rows.Txn(ctx, kv.Txn{Compares: it.conditions})
-			if checkErr != nil || !reply.Succeeded {
+		if c.lost { // if a condition was the cause, every further attempt would lose too
+			var held bool
+			if held, checkErr = s.transact(ctx, checks...); !held {
 				return false
 			}
 		}
-		outcome = it.apply(&change)
-		return it.written
+		for i, it := range c.items {
+			if outcome = it.apply(&changes[i].Change); !it.written {
+				return false
+			}
+		}
+		return true
 	}
 	if err := c.run(ctx); err != nil {
 		return Outcome{}, err
