@@ -89,7 +89,7 @@ func (s *show) crash(ctx context.Context, c *testbed.Cluster) (string, error) {
 		slowest = max(slowest, time.Since(began))
 		count, err := c.Metric(ctx, viewTimeouts)
 		if err != nil {
-			return "", err
+			return "", c.Blame(ctx, err)
 		}
 		timeouts += count
 	}

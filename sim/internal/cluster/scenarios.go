@@ -197,9 +197,11 @@ func stalledStore(w *world) {
 	for range 60 {
 		stalled.do(increment)
 	}
-	count := w.nodes[1].truncations
+	counts := []int{w.nodes[1].truncations, w.nodes[2].truncations, w.nodes[3].truncations}
 	busy.run(increment, 200, 0)
-	w.within(10*second, "two truncations of the log", func() bool { return w.nodes[1].truncations >= count+2 })
+	for i, count := range counts { // one log that still had the records would serve the others
+		w.within(10*second, "two truncations of the log", func() bool { return w.nodes[1+i].truncations >= count+2 })
+	}
 	w.requireNoViewChange()
 	w.destroy(4)
 	w.hold(1, 2, 3)
