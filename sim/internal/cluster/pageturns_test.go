@@ -23,10 +23,10 @@ const (
 )
 
 // inMovesOfBothSizes runs a script with the bytes of a move in which the start matters, and of one in which it hardly does.
-func inMovesOfBothSizes(t *testing.T, seed string, script func(w *world, stored int64)) {
+func inMovesOfBothSizes(t *testing.T, script func(w *world, stored int64)) {
 	for _, pages := range []int64{24, 48} {
 		t.Run(fmt.Sprint(pages, " pages"), func(t *testing.T) {
-			runScriptAt(t, seed, func(w *world) { script(w, pages*turnsPage) })
+			runScript(t, func(w *world) { script(w, pages*turnsPage) })
 		})
 	}
 }
@@ -100,7 +100,7 @@ func TestFaultyMembersOnlySlowAMoveDown(t *testing.T) {
 		"one of the target withholds": {nil, 6, 20},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inMovesOfBothSizes(t, "1", func(w *world, stored int64) {
+			inMovesOfBothSizes(t, func(w *world, stored int64) {
 				w.copyingCluster(int(stored))
 				w.limit(turnsMbit, 0)
 				w.hold(c.down...)
@@ -115,13 +115,12 @@ func TestFaultyMembersOnlySlowAMoveDown(t *testing.T) {
 // The members of a group whose links limit a move fill them while they have no clients, and
 // leave about half to those that they have, even if these only read. A single member that
 // sent each page to the three others could not move more than a third of its link's rate.
-// Without clients, seeds give 60% to 69% of a link, so a few miss the bound.
 func TestMoveYieldsToClients(t *testing.T) {
 	testenv.FullTier(t)
 	for name, c := range map[string]struct{ firstNode, keyspace int }{"source": {0, 1}, "target": {4, 2}} {
 		t.Run(name, func(t *testing.T) {
 			for _, clients := range []bool{false, true} {
-				inMovesOfBothSizes(t, "2", func(w *world, stored int64) {
+				inMovesOfBothSizes(t, func(w *world, stored int64) {
 					w.copyingCluster(int(stored))
 					var reader *client
 					if clients {

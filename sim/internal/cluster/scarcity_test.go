@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// At 10 Mbit/s, seeds send 21.4 to 22.4 MB for a move, so some exceed the bound of 22.0 MB.
 func TestCopiesFinishWhenBandwidthOrCPUIsScarce(t *testing.T) {
 	testenv.FullTier(t)
 	for name, change := range map[string]bulkChange{"move": copyByMove, "drain": copyByDrain} {
@@ -18,7 +17,7 @@ func TestCopiesFinishWhenBandwidthOrCPUIsScarce(t *testing.T) {
 			millisPerMB millis
 		}{{10, 0}, {20, 10}, {1000, 300}} {
 			t.Run(fmt.Sprintf("%s at %d Mbit and %d ms per MB", name, scarce.mbit, scarce.millisPerMB), func(t *testing.T) {
-				runScriptAt(t, "2", func(w *world) { w.copyUnderLimits(change, 4<<20, scarce.mbit, scarce.millisPerMB) })
+				runScript(t, func(w *world) { w.copyUnderLimits(change, 4<<20, scarce.mbit, scarce.millisPerMB) })
 			})
 		}
 	}
