@@ -103,8 +103,8 @@ func (c claims) holders(source *directory.Group, move, page uint64, digest wire.
 
 // reporter paces the Progress that a replica sends.
 type reporter struct {
-	status, pages, cut uint64 // of the last
-	keeper, partner    backoff
+	status, end     uint64 // of the last; end is the last page that it has or announces
+	keeper, partner backoff
 }
 
 // report tells group 0 and the other group of a move what they have yet to act on.
@@ -117,8 +117,8 @@ func (n *Node) report(r *Replica, s *group.State) {
 	if x.status != p.Status.Number {
 		*x = reporter{status: p.Status.Number}
 	}
-	if cut := uint64(len(p.Digests)); x.pages != p.Pages || x.cut != cut {
-		x.pages, x.cut, x.partner = p.Pages, cut, backoff{}
+	if end := p.Pages + uint64(len(p.Digests)); x.end != end { // the target need not hear of its own acknowledgements
+		x.end, x.partner = end, backoff{}
 	}
 	if g := n.dir.Group(r.Group); r.Group != 0 && g != nil && g.Status.Number < p.Status.Number && x.keeper.due(&n.clock, second) {
 		n.out.multicast(n.dir.Epoch.Members, r.Group, p)
