@@ -134,7 +134,8 @@ func (m *mended) Repeat(rows machine.Rows, call machine.Call, execute func() []b
 	isCommit := len(afterWriter(call.Op)) < len(call.Op)
 	s.permanent = s.permanent && !isCommit // as in CommitPart
 	// A recounted key has lost its writer too, which said whether it is final.
-	lost := func(keys Interval) bool { return m.touches(keys) || s.permanent && len(keysIn(m.recounted, keys)) > 0 }
+	mayBeFinal := func(keys Interval) bool { return s.permanent && len(keysIn(m.recounted, keys)) > 0 }
+	lost := func(keys Interval) bool { return m.touches(keys) || mayBeFinal(keys) }
 	dependent := m.depends(op, before, call.Grants) || s.definition().dependsOn(op, lost)
 	if dependent || m.edited && s.deletesLongRange(op) { // the log does not say whether it waited
 		m.giveUp(rows, call, op)
