@@ -25,6 +25,7 @@ type Plan struct {
 
 	maySplit bool  // not saved
 	matched  int64 // not saved
+	unused   bool  // it is new, and no run has begun to write it; not saved
 }
 
 // Span returns the time whose changes the plan undoes.

@@ -25,7 +25,7 @@ func (t *Target) Plan(ctx context.Context, path string, span Span, progress func
 	if err != nil {
 		return nil, err
 	}
-	p.header = t.header(span)
+	p.header, p.unused = t.header(span), true
 	w := &planner{plan: p, out: newEncoder(p.file), scratchDir: os.TempDir(), progress: progress}
 	w.old = oldValues{read: t.pairsOf(ctx), write: w.addEntry}
 	if path != "" {

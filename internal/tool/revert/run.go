@@ -37,6 +37,9 @@ func (t *Target) Run(ctx context.Context, p *Plan, o Options) (Counts, error) {
 		}
 		r.writer = items
 	}
+	if o.Write {
+		r.first, p.unused = p.unused, false
+	}
 	if r.guarding = o.Write && !o.Partial; r.guarding {
 		if err := r.writeTogether(ctx, p); err != nil {
 			return Counts{}, err
@@ -57,6 +60,7 @@ type runner struct {
 	counts Counts
 
 	ofClient bool // the plan has an Author
+	first    bool // no earlier run can have written a key of the plan
 
 	guarding bool              // a MultiKey entry that was written since the plan ends the run
 	settled  map[string]Result // by key, the entries that writeTogether has dealt with; at most one batch

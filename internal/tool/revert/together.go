@@ -34,7 +34,8 @@ func (r *runner) guards(e *entry) bool { return r.guarding && e.MultiKey }
 // A key that has its old state counts as written if a transaction has given it that, whose other keys the plan may lack.
 func (r *runner) writeTogether(ctx context.Context, p *Plan) error {
 	var conflict Result
-	// As in settle, a second look explains a failed condition.
+	// As in settle, a second look explains a failed condition. It also tells a transfer from a second revert,
+	// whose transaction the first look has seen in part.
 	for range 2 {
 		s, err := r.survey(ctx, p)
 		switch {
@@ -43,6 +44,9 @@ func (r *runner) writeTogether(ctx context.Context, p *Plan) error {
 		case s.writes == 0: // an earlier run has written them
 			r.guarding = false
 			return nil
+		case s.transacted != nil:
+			conflict = *s.transacted
+			continue
 		case s.batches > 1:
 			return nil
 		}
@@ -66,12 +70,12 @@ func (r *runner) writeTogether(ctx context.Context, p *Plan) error {
 // survey is what the MultiKey entries of a plan need.
 type survey struct {
 	batches, writes int
-	steps           []step // of the last batch
+	steps           []step  // of the last batch
+	transacted      *Result // names a key that has its old state from somebody's transaction, if there is one
 }
 
-// survey fails with a ConflictError if the entries cannot all get their old states.
+// survey fails with a ConflictError if an entry was written since the plan, and lacks its old state.
 func (r *runner) survey(ctx context.Context, p *Plan) (s survey, _ error) {
-	var transacted *ConflictError
 	err := eachBatch(p, r.guards, func(batch []*entry) error {
 		s.batches++
 		s.steps = make([]step, len(batch))
@@ -87,28 +91,26 @@ func (r *runner) survey(ctx context.Context, p *Plan) (s survey, _ error) {
 			case step.result.Reason == Changed:
 				return &ConflictError{Result: step.result}
 			case step.transacted:
-				transacted = &ConflictError{Result: step.result}
+				s.transacted = &step.result
 			case step.writes():
 				s.writes++
 			}
 		}
 		return nil
 	})
-	if err == nil && transacted != nil && s.writes > 0 {
-		return s, transacted
-	}
 	return s, err
 }
 
 // lastTransacted reports whether a key's last change is from a transaction with several keys. An item with index
-// entries always is, so there it does not count if this client has made it, as an earlier run may have.
+// entries always is, so there it does not count if an earlier run may have made it. The client key alone does not
+// tell that, because a gateway may have the same.
 func (r *runner) lastTransacted(ctx context.Context, e *entry) (bool, error) {
 	h, err := r.target.rows.KeyHistory(ctx, e.Key, "")
 	if err != nil || len(h.Versions) == 0 || !isMultiKey(&h.Versions[0]) { // a compaction leaves no trace of a delete
 		return false, err
 	}
 	own := h.Versions[0].Writer.Client == kv.WriterKey(r.target.client.ControlPlane().Key())
-	return !r.target.items || !own, nil
+	return !r.target.items || !own || r.first, nil
 }
 
 // exceedsTransaction reports whether writes were refused because one transaction cannot have them.

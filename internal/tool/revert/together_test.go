@@ -264,3 +264,17 @@ func TestRefusedCommandLeavesNoPlan(t *testing.T) {
 		t.Error("the refused revert has left its plan")
 	}
 }
+
+// A gateway often has the same client key as the command.
+func TestTransferWithTheSameClientKeyRefusesTheRevert(t *testing.T) {
+	t.Parallel()
+	inEachKind(t, startCluster(t, 1, nil), func(w *world) {
+		at, _ := w.transfer()
+		p := w.plan(Span{At: at})
+		w.must(w.tryTransact(values{"b": "5", "c": "6"}))
+		want := w.read()
+		_, err := w.tryRun(w.target(), p, write)
+		w.expectConflict(err, false)
+		w.expect(want)
+	})
+}
