@@ -52,6 +52,8 @@ type step struct {
 
 func (s step) writes() bool { return s.result.Action == Put || s.result.Action == Delete }
 
+func (s step) isUnproven() bool { return s.result.Reason == Unproven }
+
 // examine finds the step that a key needs now, and writes nothing.
 func (r *runner) examine(ctx context.Context, e *entry) (s step, _ error) {
 	now, err := r.look(ctx, e)

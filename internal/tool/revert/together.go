@@ -49,6 +49,8 @@ func (r *runner) writeTogether(ctx context.Context, p *Plan) error {
 			continue
 		case s.batches > 1:
 			return nil
+		case slices.ContainsFunc(s.steps, step.isUnproven): // the run that recreates it would take one transaction for a transfer
+			return nil
 		}
 		writes := slices.DeleteFunc(slices.Clone(s.steps), func(s step) bool { return !s.writes() })
 		reason, err := r.writer.write(ctx, writes...)

@@ -278,3 +278,20 @@ func TestTransferWithTheSameClientKeyRefusesTheRevert(t *testing.T) {
 		w.expect(want)
 	})
 }
+
+func TestRecreateFinishesATransactionWithAnUnprovenKey(t *testing.T) {
+	t.Parallel()
+	inEachKind(t, startCluster(t, 1, nil), func(w *world) {
+		before := values{"a": "5", "b": "5", "closed": "2"}
+		w.write(before)
+		at := w.mark()
+		w.must(w.tryTransact(values{"a": "6", "b": "6", "closed": ""}))
+		p := w.plan(Span{At: at})
+		w.write(values{"closed": "theirs"})
+		w.write(values{"closed": ""})
+		w.compact()
+		w.run(p, write, values{"a": "put", "b": "put", "closed": "unproven"})
+		w.run(p, Options{Write: true, Recreate: true}, values{"a": "done", "b": "done", "closed": "put"})
+		w.expect(before)
+	})
+}
