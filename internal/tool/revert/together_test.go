@@ -295,3 +295,18 @@ func TestRecreateFinishesATransactionWithAnUnprovenKey(t *testing.T) {
 		w.expect(before)
 	})
 }
+
+func TestLargeRevertStopsAtAKeyWithANewValue(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, 1, nil), aKeyspace)
+	at, _ := w.manyTransfers(kv.MaxTxnOps)
+	w.must(w.tryTransact(values{"k0000": "bad", "z": "new"})) // the deletes come last
+	var once sync.Once
+	_, err := w.target().Run(w.Context(), w.plan(Span{At: at}), Options{Write: true, Report: func(Result) (err error) {
+		once.Do(func() { err = w.tryTransact(values{"z": "theirs", "y": "new"}) })
+		return err
+	}})
+	if conflict := w.expectConflict(err, true); string(conflict.Key) != "z" {
+		t.Errorf("the conflict names %+v", conflict.Result)
+	}
+}
