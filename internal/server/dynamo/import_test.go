@@ -62,6 +62,21 @@ func TestImportCommitsManyItemsAtOnce(t *testing.T) {
 	}
 }
 
+// A batch that begins with a new item presumes that all its items are missing, and a delete then writes nothing.
+func TestImportDeletesAnItemAmongNewOnes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, g *gateway) {
+		g.create(1, true)
+		g.put("old", "red")
+		const changes = `{"Metadata":{},"Keys":{"id":{"S":"new"}},"NewImage":{"id":{"S":"new"},"colour":{"S":"red"}}}
+{"Metadata":{},"Keys":{"id":{"S":"old"}}}`
+		_, err := g.importJob().Run(g.Context(), strings.NewReader(changes))
+		g.must(err)
+		if ids := fmt.Sprint(idsOf(g.pages("Scan", ""))); ids != "[new]" || g.checkEntries() != 1 {
+			t.Errorf("the table has the items %s", ids)
+		}
+	})
+}
+
 func TestImportFollowsChangesOfItsTable(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, g *gateway) {
 		g.create(2, false)

@@ -49,7 +49,7 @@ type item struct {
 	written  bool
 	expired  bool // the last change that was written is an Expiry
 
-	conditions []kv.Compare // of a write to the row, beside its revision
+	conditions []kv.Compare // on the row, beside its revision, if the commit writes any item
 }
 
 // apply evaluates a change on top of the earlier ones of this attempt.
@@ -71,10 +71,12 @@ func (it *item) apply(c *Change) Outcome {
 // txn returns the item's share of a transaction.
 func (it *item) txn(unchanged kv.Compare, writes bool) kv.Txn {
 	op := kv.Txn{Compares: []kv.Compare{unchanged}}
-	if !writes || !it.written {
+	if !writes {
 		return op
 	}
-	op.Compares = append(op.Compares, it.conditions...)
+	if op.Compares = append(op.Compares, it.conditions...); !it.written {
+		return op
+	}
 	op.Then = it.guard.table.Schema.EntryChanges(it.row, it.old, it.new)
 	if it.new == nil {
 		op.Then = append(op.Then, kv.DeleteRange{Interval: kv.Key(it.row), Expired: it.expired})
