@@ -25,6 +25,7 @@ type undo struct {
 	table  *client.Table // nil in the shop
 	prefix string
 	by     revert.Author // zero unless the revert names this client
+	marked bool          // the versions have writers, which mark those of transactions
 }
 
 // keyValues has keys without their prefix. As writes, an empty value is a delete.
@@ -79,6 +80,9 @@ func (u *undo) mistakeAndRevert(ctx context.Context) error {
 	if err := u.revertBesideRival(ctx, at); err != nil {
 		return err
 	}
+	if err := u.revertBesideTransfer(ctx, at); err != nil {
+		return err
+	}
 	return u.data.With(ctx, func(s Store) error {
 		_, _, err := s.Delete(ctx, kv.DeleteRange{Interval: u.keys()})
 		return u.countSuccess(EventRevert, err)
@@ -121,6 +125,7 @@ func (u *undo) checkWriter(ctx context.Context) error {
 	if len(h.Versions) == 0 || string(h.Versions[0].KV.Value) != undoBad["changed"] {
 		return model.Durability.Violated("the history of %s is %+v", key, h)
 	}
+	u.marked = h.Versions[0].Writer != nil
 	if w := h.Versions[0].Writer; w != nil && w.Client != kv.WriterKey(route.ControlPlane().Key()) {
 		return model.Durability.Violated("the history of %s names the writer %+v", key, w)
 	} else if w != nil && rand.IntN(2) == 0 {
