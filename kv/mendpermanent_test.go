@@ -39,7 +39,7 @@ func TestRecoveryRepeatsNoRefusedChangeOfACreatedEntry(t *testing.T) {
 func TestRecoveryCommitsAPartInAPermanentKeyspace(t *testing.T) {
 	rest, m := withoutCreatedRow("short")
 	call := mendCall(kv.Txn{Then: []kv.Op{putText("k1", "new"), putText("k2", "new")}}, 3)
-	writer := append([]byte{0x80 | byte(kv.CauseClient)}, make([]byte, 16+8)...)
+	writer := append([]byte{0x80 | byte(kv.CauseClient)}, make([]byte, len(kv.WriterKey{})+8)...)
 	call.Op, call.Permanent = append(writer, call.Op...), true
 	certain := m.Repeat(rest, call, func() []byte {
 		kv.Machine{}.CommitPart(rest, call, 0)

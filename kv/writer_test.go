@@ -181,6 +181,7 @@ func (x *writerTrial) step() {
 		x.subject.by(x, client, op)
 		if after := x.whole.by(x, client, op).Revision; after > before {
 			x.writers[after] = x.whole.writerNow(client, why)
+			_, x.writers[after].MultiKey = op.(kv.Txn) // each of them has several writes
 		}
 		x.whole.settle()
 	}

@@ -101,7 +101,8 @@ func TestHistoryCanBeShortenedAtASharedQuota(t *testing.T) {
 	x.wall += 3000
 	x.expect(kv.CodeOK, x.root, kv.SetRetention{Millis: kv.MinHistory})
 	x.finish()
-	if size := x.bytes(x.root); size > 5000 {
+	const clientKeys = 50 * len(kv.WriterKey{}) // in the tombstones, which stay because they have the compacted revision
+	if size := x.bytes(x.root); int(size) > 4200+clientKeys {
 		t.Errorf("50 deleted keys still take %d bytes", size)
 	}
 }
