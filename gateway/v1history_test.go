@@ -18,7 +18,7 @@ func (a api) keyHistory() {
 		}
 	}
 	must(a, json.Unmarshal([]byte(a.expect("GET /v1/history/past/k", "", 200).body), &page))
-	if v := page.Versions; len(v) != 2 || len(v[0].Writer.Client) != 32 || v[0].Writer.Cause != "client" || v[0].Writer.Time == "" {
+	if v := page.Versions; len(v) != 2 || len(v[0].Writer.Client) != 64 || v[0].Writer.Cause != "client" || v[0].Writer.Time == "" {
 		a.Errorf("the first page is %+v", page)
 	}
 	last := a.expect("GET /v1/history/past/k?cursor="+page.Cursor, "", 200, `{"complete_from":1,"restored":0,`, `[{"deleted":true,`, `"value":"first"`)
