@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -91,6 +92,9 @@ func runScenario(t *testing.T, pages []string, etcd string, blocks func(t *testi
 		for _, b := range blocks(t, page) {
 			script += shell(t, b)
 		}
+	}
+	if strings.Contains(script, "-replace github.com/tagma-db/tagma") {
+		compiledAsDependency.Do(func() { runScript(t, compileAsDependency) })
 	}
 	runScript(t, onLoopback(t, script, etcd))
 }
@@ -194,6 +198,14 @@ func onLoopback(t *testing.T, script, etcd string) string {
 	script = strings.ReplaceAll(script, "tagma demo", "tagma demo --listen 127.0.0.1:2379")
 	return strings.NewReplacer(pairs...).Replace(script)
 }
+
+// Go compiles Tagma again for a module that depends on it. On an empty cache, several pages would
+// all do that at once, and run out of time. So the first of them does it beforehand.
+var compiledAsDependency sync.Once
+
+const compileAsDependency = `set -e; cd "$WORK"; go mod init example.org/dependent
+go mod edit -require github.com/tagma-db/tagma@v0.0.0 -replace github.com/tagma-db/tagma="$CHECKOUT"
+go build -mod=mod github.com/tagma-db/tagma/service/servicecli`
 
 // runScript runs bash in an empty directory, with timeouts that suit a loaded machine. The guides'
 // `go mod tidy` may download what the tests of Tagma's dependencies import.

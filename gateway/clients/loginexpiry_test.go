@@ -36,7 +36,8 @@ func TestLoginsExpire(t *testing.T) {
 	check(t, err)
 
 	tagma := commands(t, dir)
-	for _, ttl := range []string{"3s", "0"} { // the first ends the logins, and the second extends none
+	// etcd's client gives up a watch whose new token has expired already, and a login can take 3 s on a busy machine.
+	for _, ttl := range []string{"10s", "0"} { // the first ends the logins, and the second extends none
 		var token string
 		var stream *http.Response
 		testcluster.Await(t, func() error { // on a busy machine, a token may expire before its use
