@@ -217,9 +217,9 @@ func TestCommandNamesTheWaysOutOfAConflict(t *testing.T) {
 	c := newWorld(t, startCluster(t, 1, nil), aTable).command(testcluster.Tagma(t))
 	at, before := c.transfer()
 	revert := "revert --yes --at " + at.Format(time.RFC3339)
-	conflict := func(b string) (commands []string) {
+	conflict := func(b, unplanned string) (commands []string) {
 		c.save(at)
-		c.must(c.tryTransact(values{"b": b, "c": "8"}))
+		c.must(c.tryTransact(values{"b": b, unplanned: "8"}))
 		result := c.cli.Run(c.line(revert)...)
 		c.must(result.Check(1, `the revert is unfinished, because "b" was written`))
 		for _, quoted := range strings.Split(result.Stderr, "`tagma ")[1:] {
@@ -231,9 +231,9 @@ func TestCommandNamesTheWaysOutOfAConflict(t *testing.T) {
 		}
 		return commands
 	}
-	c.cli.Expect(4, `"b" (changed)`, strings.Fields(conflict("3")[2])...)
+	c.cli.Expect(4, `"b" (changed)`, strings.Fields(conflict("3", "c")[2])...)
 	c.expect(values{"a": "5", "b": "3", "c": "8", "note": "good"})
-	for _, command := range conflict("2")[:2] {
+	for _, command := range conflict("2", "d")[:2] {
 		c.cli.Expect(0, "revert", strings.Fields(command)...)
 	}
 	c.expect(before)
