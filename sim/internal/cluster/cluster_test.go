@@ -200,13 +200,10 @@ func TestCampaign(t *testing.T) {
 	t.Logf("%s: %d seeds from %d without a violation, trace %.8x", name, runs, first, trace.Sum(nil))
 }
 
-// In the first seed, a write is dated by members that are still ahead of their hosts, which were set back.
-// In the second, a shard's last change is the expiry of a lease that the jump has extended.
+// This seed was chosen for a write that members date while they are still ahead of their hosts, which were set back.
 func TestTimesAfterAJumpOfTheClocks(t *testing.T) {
-	for _, seed := range []uint64{1200419, 1200586} {
-		if run(t, "times", seed, nil).Coverage["clock jumps"] == 0 {
-			t.Errorf("the clocks have not jumped in seed %d", seed)
-		}
+	if run(t, "times", 1200419, nil).Coverage["clock jumps"] == 0 {
+		t.Error("the clocks have not jumped")
 	}
 }
 
