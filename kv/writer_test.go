@@ -103,7 +103,6 @@ func TestEveryVersionNamesItsWriterAndCause(t *testing.T) {
 			r.settle()
 		}
 	}
-	putAndDelete := []kv.Op{kv.Put{Key: []byte("z")}, kv.DeleteRange{Interval: kv.Key(key)}}
 	r.g.version = protocol.V8
 	leased()
 	r.g.version = protocol.V9
@@ -124,14 +123,6 @@ func TestEveryVersionNamesItsWriterAndCause(t *testing.T) {
 	several := r.writerNow(ann, kv.CauseClient)
 	several.MultiKey = true
 	expect("a put after such a delete", several)
-	r.by(t, ann, kv.Txn{Then: []kv.Op{kv.Range{Interval: everything}, kv.Put{Key: key}}, Else: putAndDelete})
-	expect("the only write of a transaction", r.writerNow(ann, kv.CauseClient))
-	r.by(t, bob, kv.Grant{ID: 1, TTL: 2})
-	r.by(t, ann, kv.Txn{Then: []kv.Op{kv.Put{Key: key, Lease: 1}, kv.Txn{Then: putAndDelete[:1]}}})
-	several.Second = r.writerNow(ann, kv.CauseClient).Second
-	expect("a put beside a nested one", several)
-	expire()
-	expect("the expiry of such a put", r.writerNow(ann, kv.CauseLeaseExpired))
 	r.by(t, ann, kv.As{User: "anybody", Op: kv.Put{Key: key}})
 	expect("a put for a user, without authentication", r.writerNow(ann, kv.CauseClient))
 
@@ -160,6 +151,23 @@ func TestEveryVersionNamesItsWriterAndCause(t *testing.T) {
 	want = r.writerNow(ann, kv.CauseClient)
 	want.User = kv.Root
 	expect("a user's delete", want)
+}
+
+func TestOnlyVersionsBesideOtherWritesAreMultiKey(t *testing.T) {
+	r, key := newTimedRows(), []byte("k")
+	putAndDelete := []kv.Op{kv.Put{Key: []byte("z")}, kv.DeleteRange{Interval: kv.Key(key)}}
+	r.by(t, ann, kv.Txn{Then: []kv.Op{kv.Range{Interval: everything}, kv.Put{Key: key}}, Else: putAndDelete})
+	expectWriter(t, r, key, "the only write of a transaction", r.writerNow(ann, kv.CauseClient))
+	r.by(t, bob, kv.Grant{ID: 1, TTL: 2})
+	r.by(t, ann, kv.Txn{Then: []kv.Op{kv.Put{Key: key, Lease: 1}, kv.Txn{Then: putAndDelete[:1]}}})
+	several := r.writerNow(ann, kv.CauseClient)
+	several.MultiKey = true
+	expectWriter(t, r, key, "a put beside a nested one", several)
+	for !r.versions(t, key).Events[0].Deleted {
+		r.later(500)
+		r.settle()
+	}
+	expectWriter(t, r, key, "the expiry of such a put", r.writerNow(ann, kv.CauseLeaseExpired))
 }
 
 // writerTrial runs the same writes on a keyspace that is compacted and lags with its background work, and on one that keeps everything.

@@ -68,13 +68,13 @@ func (w *world) transfer() (at time.Time, before values) {
 	return at, before
 }
 
-func (w *world) expectConflict(err error, begun bool) *ConflictError {
+func (w *world) expectConflict(err error, begun bool) Result {
 	w.Helper()
 	conflict, ok := errors.AsType[*ConflictError](err)
 	if !ok || conflict.Begun != begun {
 		w.Fatalf("the run gives %#v, want a conflict with Begun %t", err, begun)
 	}
-	return conflict
+	return conflict.Result
 }
 
 func TestTransactionsAreUndoneTogetherAndOnce(t *testing.T) {
@@ -132,7 +132,7 @@ func testTransferAfterThePlan(w *world, writes values, late bool) {
 	}
 	_, err = w.tryRun(target, p, write)
 	if conflict := w.expectConflict(err, false); nameOf(conflict.Key, conflict.Item) != "b" {
-		w.Errorf("the conflict names %+v", conflict.Result)
+		w.Errorf("the conflict names %+v", conflict)
 	}
 	maps.Copy(want, writes)
 	w.expect(want)
@@ -307,6 +307,6 @@ func TestLargeRevertStopsAtAKeyWithANewValue(t *testing.T) {
 		return err
 	}})
 	if conflict := w.expectConflict(err, true); string(conflict.Key) != "z" {
-		t.Errorf("the conflict names %+v", conflict.Result)
+		t.Errorf("the conflict names %+v", conflict)
 	}
 }
