@@ -31,8 +31,9 @@ Users, roles and leases stay as they are.
 Revert keeps every write that follows its plan. If that would undo only a part of a
 transaction, such as one side of a transfer, it refuses. Stop the writers and repeat it,
 or give --partial to leave those keys. Each write to a DynamoDB table with an index is
-a transaction. If those keys are too many to restore in one transaction, a writer that
-starts later can stop the revert halfway. Stop that writer, cancel, and revert again.
+a transaction. Revert restores the keys of all transactions at once, if they fit into
+one transaction. Otherwise it restores them one by one, and stops halfway if somebody
+writes one of them meanwhile. Stop that writer, cancel the plan, and revert again.
 
 With --client, revert undoes only the changes of one client key, whatever their cause.
 A key gets back the version that the client has replaced, even if the client has attached

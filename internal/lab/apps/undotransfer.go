@@ -32,8 +32,9 @@ func (u *undo) revertBesideTransfer(ctx context.Context, at time.Time) error {
 	}
 	_, err = target.Run(ctx, plan, revert.Options{Write: true, Report: func(revert.Result) error { return nil }})
 	conflict, refused := errors.AsType[*revert.ConflictError](err)
+	stoppedHalfway := refused && conflict.Begun
 	switch {
-	case err == nil || refused && conflict.Begun:
+	case err == nil || stoppedHalfway:
 		return model.Atomicity.Violated("a revert of %s was not refused after a transfer (%v)", u.prefix, err)
 	case refused:
 		return nil

@@ -15,7 +15,8 @@
 // The condition survives splits and moves, because a shard's children continue its revisions and have its history.
 //
 // The planner selects changes by their times, which all parts of a transaction share. So it undoes a transaction
-// across shards wholly or not at all. The run refuses to split one for a key that was written since the plan (together.go).
+// across shards wholly or not at all, apart from the keys that it leaves and lists. A write after the plan
+// to a key of such a transaction ends the run instead (together.go).
 //
 // With [Span].By, it undoes only the changes of one client key, and never the write of another (clientchanges.go).
 // A key that others have written since is listed, so a transaction of that client may then be undone in part.

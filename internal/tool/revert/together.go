@@ -54,7 +54,8 @@ func (r *runner) writeTogether(ctx context.Context, p *Plan) error {
 		}
 		writes := slices.DeleteFunc(slices.Clone(s.steps), func(s step) bool { return !s.writes() })
 		reason, err := r.writer.write(ctx, writes...)
-		if err != nil || reason != "" && reason != Changed { // settle finds the key that has this reason, if one has
+		oneByOne := reason != "" && reason != Changed // settle finds the key that has this reason, if one has
+		if err != nil || oneByOne {
 			return err
 		}
 		if reason == "" {
