@@ -44,10 +44,14 @@ func TestAvailableMemory(t *testing.T) {
 func TestFirstErrorEndsTheOtherJobs(t *testing.T) {
 	failure := errors.New("failed")
 	var started, ended atomic.Int32
+	running := make(chan struct{})
 	err := Each(With(t.Context(), 3), Verify, 8, func(ctx context.Context, i int) error {
-		started.Add(1)
+		if started.Add(1) == 3 {
+			close(running)
+		}
 		defer ended.Add(1)
 		if i == 2 {
+			<-running // an earlier job that has not begun yet would be skipped
 			return failure
 		}
 		<-ctx.Done()
