@@ -5,14 +5,49 @@ import (
 	"slices"
 )
 
-// rowCache remembers the answers of First for one length of the key's rest; Get is First
-// with no rest. It has two generations: when the young one is full it replaces the old
-// one, from which entries are promoted as they are used.
+// rowCaches share one limit, because most rows in use are usually of one kind. Each has two generations:
+// when the young ones are full they replace the old ones, from which entries are promoted as they are used.
+type rowCaches struct {
+	list  []*rowCache // at most maxCaches
+	size  int         // bytes of all young generations
+	limit int
+}
+
+// newRowCaches takes Options.BufferBytes.
+func newRowCaches(bufferBytes int) rowCaches { return rowCaches{limit: cacheLimit(bufferBytes)} }
+
+func cacheLimit(bufferBytes int) int { return bufferBytes / 16 * maxCaches }
+
+// of returns the cache for a rest, or one that keeps nothing.
+func (all *rowCaches) of(rest int) *rowCache {
+	for _, c := range all.list {
+		if c.rest == rest {
+			return c
+		}
+	}
+	if len(all.list) == maxCaches || rest < 0 {
+		return &rowCache{rest: rest, all: new(rowCaches)}
+	}
+	c := &rowCache{rest: rest, all: all}
+	all.list = append(all.list, c)
+	return c
+}
+
+func (all *rowCaches) grow(size int) {
+	if all.size += size; all.size <= all.limit {
+		return
+	}
+	all.size = 0
+	for _, c := range all.list {
+		c.young, c.old, c.last = nil, c.young, nil // a reused map would keep the room of its largest generation
+	}
+}
+
+// rowCache remembers the answers of First for one length of the key's rest; Get is First with no rest.
 type rowCache struct {
 	rest       int
 	young, old map[string]*cachedRow // by prefix
-	size       int                   // bytes of young
-	limit      int
+	all        *rowCaches
 
 	// Kinds of rows differ in the length of their keys, so most writes need no lookup in a
 	// cache that serves another kind.
@@ -53,7 +88,7 @@ func (c *rowCache) remember(prefix []byte, entry *cachedRow) {
 }
 
 // admits reports whether a row is small enough to be cached.
-func (c *rowCache) admits(size int) bool { return size <= c.limit/16 }
+func (c *rowCache) admits(size int) bool { return size <= c.all.limit/(16*maxCaches) }
 
 func (c *rowCache) add(prefix []byte, entry *cachedRow) {
 	if c.young == nil {
@@ -61,14 +96,7 @@ func (c *rowCache) add(prefix []byte, entry *cachedRow) {
 	}
 	c.young[string(prefix)], c.lengths[uint8(len(prefix))] = entry, true
 	c.remember(prefix, entry)
-	c.grow(len(prefix) + len(entry.row) + entryOverhead)
-}
-
-func (c *rowCache) grow(size int) {
-	if c.size += size; c.size > c.limit {
-		clear(c.old)
-		c.young, c.old, c.size, c.last = c.old, c.young, 0, nil
-	}
+	c.all.grow(len(prefix) + len(entry.row) + entryOverhead)
 }
 
 // wrote updates the answer that a write affects.
@@ -86,6 +114,6 @@ func (c *rowCache) wrote(key, value []byte, op Op) {
 	default:
 		before := len(entry.row)
 		entry.row = slices.Concat(key, value)
-		c.grow(len(entry.row) - before)
+		c.all.grow(len(entry.row) - before)
 	}
 }

@@ -54,7 +54,41 @@ func TestInsertsEvictNoCachedRow(t *testing.T) {
 			r.First(stem(0), rest)
 		}
 	}
-	if entry := r.cache(rest).get(stem(0)); entry == nil || !bytes.HasSuffix(entry.row, []byte("value")) {
+	if entry := r.caches.of(rest).get(stem(0)); entry == nil || !bytes.HasSuffix(entry.row, []byte("value")) {
 		t.Errorf("the cache has %v for the one row that was read", entry)
+	}
+}
+
+func TestRowCachesShareOneLimit(t *testing.T) {
+	const rowBytes, generation = 128, 96
+	const entryBytes = 8 + rowBytes + entryOverhead
+	all := rowCaches{limit: generation * entryBytes}
+	key := func(i int) []byte { return fmt.Appendf(nil, "%08d", i) }
+	add := func(rest, i int) { all.of(rest).add(key(i), &cachedRow{make([]byte, rowBytes)}) }
+
+	add(0, 0)
+	add(1, 0)
+	for i := range generation - 2 {
+		add(2, i)
+	}
+	if kept := len(all.of(2).young); kept != generation-2 {
+		t.Errorf("one kind of row keeps %d entries, although the limit has room for %d", kept, generation-2)
+	}
+
+	for i := range 10 * generation {
+		add(i%(maxCaches+1), generation+i)
+		if all.of(2).get(key(0)) == nil {
+			t.Fatalf("a row in use was evicted after %d others", i)
+		}
+		entries := 0
+		for _, c := range all.list {
+			entries += len(c.young) + len(c.old)
+		}
+		if entries > 2*(generation+1) {
+			t.Fatalf("the caches have %d entries, and two generations have %d", entries, 2*generation)
+		}
+	}
+	if all.of(0).get(key(0)) != nil {
+		t.Error("an unused row has outlasted two generations")
 	}
 }

@@ -80,7 +80,7 @@ type Engine struct {
 
 	iterators []*iterator // one for each depth of nested scans
 	scans     int         // in progress
-	caches    []*rowCache // at most maxCaches
+	caches    rowCaches
 	values    *rowstore.Values
 	gaps      gaps
 
@@ -97,7 +97,7 @@ type Engine struct {
 // Open opens the state in a store, and migrates it if it has the first layout.
 func Open(o Options) (*Engine, error) {
 	o.BufferBytes = cmp.Or(o.BufferBytes, DefaultBufferBytes)
-	e := &Engine{o: o, native: true, partial: o.Partial, suspect: o.Partial, values: rowstore.NewValues(o.BufferBytes / valuesShare)}
+	e := &Engine{o: o, caches: newRowCaches(o.BufferBytes), native: true, partial: o.Partial, suspect: o.Partial, values: rowstore.NewValues(o.BufferBytes / valuesShare)}
 	if e.observer, _ = o.Store.(Observer); e.observer != nil && o.Partial {
 		e.observer.Reached(o.Store.Applied(), nil, Invalidated)
 	}
@@ -183,7 +183,7 @@ func (e *Engine) commit(batch rowstore.SortedBatch, v *Version, drop []uint32) {
 
 // reset makes the builder's trees the saved ones. Nothing may be buffered.
 func (e *Engine) reset(seq uint64, record []byte, how Transition) {
-	e.saved, e.partial, e.caches, e.gaps.list = e.builder.trees, how == Invalidated, nil, nil
+	e.saved, e.partial, e.caches, e.gaps.list = e.builder.trees, how == Invalidated, newRowCaches(e.o.BufferBytes), nil
 	e.values = rowstore.NewValues(e.o.BufferBytes / valuesShare) // it may have read values that the transfer finds to be corrupt
 	batch := e.backend.NewBatch(0)
 	if e.damaged {

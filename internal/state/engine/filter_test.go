@@ -45,7 +45,7 @@ func TestFiltersHideNoRow(t *testing.T) {
 		for i, keys := range rows {
 			slices.SortFunc(keys, bytes.Compare)
 			at := slices.IndexFunc(keys, func(key []byte) bool { return len(key) == len(stem(i))+rest })
-			e.caches = nil
+			e.caches.list = nil
 			if key, _, ok := e.First(stem(i), rest); ok != (at >= 0) || ok && !bytes.Equal(key, keys[at]) {
 				t.Fatalf("checkpoint %d: found %q among %q", seq, key, keys)
 			} else if len(keys) == 0 {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"math"
 	"slices"
 )
 
@@ -13,6 +14,7 @@ import (
 func (e *Engine) Overlay() *Engine {
 	return &Engine{
 		o:       Options{BufferBytes: int(^uint(0) >> 1)}, // it never spills
+		caches:  newRowCaches(math.MaxInt),
 		backend: e.backend,
 		values:  e.values,
 		base:    e,

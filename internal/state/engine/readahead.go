@@ -56,7 +56,7 @@ func (e *Engine) uncached(h Hint) (left Hint, ok bool) {
 		return h, true
 	}
 	prefix := slices.Concat(h.Scope, h.Prefix)
-	entry := e.cache(h.Rest).get(prefix)
+	entry := e.caches.of(h.Rest).get(prefix)
 	if entry == nil {
 		return h, true
 	}

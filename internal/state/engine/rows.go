@@ -54,7 +54,7 @@ func (e *Engine) Write(op Op, key, value []byte) (first bool, replaced int) {
 	} else if e.gaps.fill(key); len(value) > maxUnspilled && e.frozenSize+b.size+len(value) > e.o.BufferBytes {
 		kind = spilled
 	}
-	for _, cache := range e.caches {
+	for _, cache := range e.caches.list {
 		cache.wrote(key, value, op)
 	}
 	if kind == spilled || c.kind == spilled {
@@ -228,7 +228,7 @@ func (e *Engine) First(prefix []byte, rest int) (key, value []byte, ok bool) {
 		key, value, ok = e.base.First(prefix, rest)
 		return bytes.Clone(key), bytes.Clone(value), ok
 	}
-	cache := e.cache(rest)
+	cache := e.caches.of(rest)
 	entry, n := cache.get(prefix), len(prefix)+rest
 	if entry == nil {
 		it := e.iterator()
@@ -268,23 +268,7 @@ func (e *Engine) first(it *iterator, prefix []byte, rest int) bool {
 func (e *Engine) SetBufferBytes(size int) {
 	e.o.BufferBytes = size
 	e.values.SetLimit(size / valuesShare)
-	for _, c := range e.caches {
-		c.limit = size / 16
-	}
-}
-
-// cache returns the cache for a rest, or one that keeps nothing.
-func (e *Engine) cache(rest int) *rowCache {
-	for _, c := range e.caches {
-		if c.rest == rest {
-			return c
-		}
-	}
-	c := &rowCache{rest: rest}
-	if len(e.caches) < maxCaches && rest >= 0 {
-		c.limit, e.caches = e.o.BufferBytes/16, append(e.caches, c)
-	}
-	return c
+	e.caches.limit = cacheLimit(size)
 }
 
 // Scan yields the replicated rows in [lo, hi) until yield returns false. Keys and lengths
