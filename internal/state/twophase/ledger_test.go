@@ -384,6 +384,9 @@ func TestManifestsThatCouldNeverEndAreRefused(t *testing.T) {
 	for i := range MaxParts {
 		many.Parts = append(many.Parts, Member{Keyspace: fmt.Sprintf("%0*d", maxKeyspace, i)})
 	}
+	if decoded, _ := DecodeManifest(many.Encode()); decoded.ID() != many.ID() {
+		t.Error("decoding changes the ID of a manifest")
+	}
 	if _, ok := DecodeManifest(many.Encode()); !ok || len(many.Encode()) != MaxManifest {
 		t.Errorf("the longest manifest has %d bytes, and is accepted: %t", len(many.Encode()), ok)
 	}

@@ -37,6 +37,10 @@ type Manifest struct {
 	Nonce    [2]uint64 // random, and new for each attempt
 	Deadline int64     // agreed time after which no part is accepted
 	Parts    []Member  // 2 to MaxParts different keyspaces; the first is the coordinator
+
+	// Each part of a wide transaction has the whole manifest, so hashing it is most of what a part costs.
+	decodedFrom []byte      // nil unless DecodeManifest has returned it
+	hash        wire.Digest // of decodedFrom; zero until ID needs it
 }
 
 // Member is one keyspace of a transaction.
@@ -78,9 +82,9 @@ func codeKeyspace(name *string, c *codec.Coder) {
 // Encode returns the canonical encoding.
 func (m *Manifest) Encode() []byte { return codec.Encode(m) }
 
-// DecodeManifest reads an untrusted Manifest.
+// DecodeManifest reads an untrusted Manifest. Neither that nor raw may be changed afterwards.
 func DecodeManifest(raw []byte) (m *Manifest, ok bool) {
-	m = new(Manifest)
+	m = &Manifest{decodedFrom: raw}
 	return m, codec.Decode(raw, m) == nil
 }
 
@@ -95,7 +99,15 @@ func (m *Manifest) Index(keyspace string) int {
 }
 
 // ID returns the identity of the transaction.
-func (m *Manifest) ID() ID { return ID{m.Deadline, sha256.Sum256(m.Encode())} }
+func (m *Manifest) ID() ID {
+	if m.decodedFrom == nil {
+		return ID{m.Deadline, sha256.Sum256(m.Encode())}
+	}
+	if m.hash == (wire.Digest{}) {
+		m.hash = sha256.Sum256(m.decodedFrom)
+	}
+	return ID{m.Deadline, m.hash}
+}
 
 // ID identifies a transaction. It includes the deadline, so a question with a false one is
 // about another transaction, and the rows of transactions are in the order in which they expire.
