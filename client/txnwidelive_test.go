@@ -55,29 +55,41 @@ func TestWideTransactionsCommitInTablesOfAnySize(t *testing.T) {
 		table, err := g.a.CreateTable(ctx, fmt.Sprintf("%064d", shards), client.TableOptions{TableLayout: client.TableLayout{Shards: shards}})
 		g.must(err)
 		for _, count := range []int{100, shards} {
-			keys, began := keysInShards(table, fmt.Sprint(count, "/"), count), time.Now()
-			created, err := transactEach(ctx, g.c, table, keys, create)
-			g.must(err)
-			t.Logf("%d keys in a table of %d shards took %v", count, shards, time.Since(began))
-			values, err := transactEach(ctx, g.c, table, keys, func(key []byte) kv.Txn { return then(kv.Range{Interval: kv.Key(key)}) })
-			g.must(err)
-			revisions := map[string]int64{}
-			for i, key := range keys {
-				pairs := values[i].Replies[0].(kv.RangeReply).KVs
-				if !created[i].Succeeded || len(pairs) != 1 || string(pairs[0].Value) != string(key) {
-					t.Fatalf("in %d shards, key %s has %+v", shards, key, pairs)
-				}
-				revisions[string(key)] = pairs[0].Mod
-			}
-			unchanged, err := transactEach(ctx, g.c, table, keys, func(key []byte) kv.Txn {
-				return kv.Txn{Compares: []kv.Compare{kv.ModIs(key, revisions[string(key)])}}
-			})
-			g.must(err)
-			again, err := transactEach(ctx, g.c, table, keys, create)
-			if err != nil || !unchanged[0].Succeeded || again[0].Succeeded {
-				t.Fatalf("in %d shards, the compares of %d keys are wrong (%v)", shards, count, err)
-			}
+			t.Run(fmt.Sprintf("%d keys in %d shards", count, shards), func(t *testing.T) { transactWidely(t, g.c, table, count) })
 		}
+	}
+}
+
+// transactWidely creates, reads and compares so many keys, each time in one transaction.
+func transactWidely(t *testing.T, c *client.Client, table *client.Table, count int) {
+	ctx := t.Context()
+	keys, began := keysInShards(table, fmt.Sprint(count, "/"), count), time.Now()
+	created, err := transactEach(ctx, c, table, keys, create)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("the creation took %v", time.Since(began))
+	values, err := transactEach(ctx, c, table, keys, func(key []byte) kv.Txn { return then(kv.Range{Interval: kv.Key(key)}) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	revisions := map[string]int64{}
+	for i, key := range keys {
+		pairs := values[i].Replies[0].(kv.RangeReply).KVs
+		if !created[i].Succeeded || len(pairs) != 1 || string(pairs[0].Value) != string(key) {
+			t.Fatalf("key %s has %+v", key, pairs)
+		}
+		revisions[string(key)] = pairs[0].Mod
+	}
+	unchanged, err := transactEach(ctx, c, table, keys, func(key []byte) kv.Txn {
+		return kv.Txn{Compares: []kv.Compare{kv.ModIs(key, revisions[string(key)])}}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	again, err := transactEach(ctx, c, table, keys, create)
+	if err != nil || !unchanged[0].Succeeded || again[0].Succeeded {
+		t.Fatalf("the compares are wrong (%v)", err)
 	}
 }
 

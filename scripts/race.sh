@@ -84,5 +84,6 @@ if [[ ${TIER:-quick} == full ]]; then export TIER=long; fi
 race -p 1 -skip "$(named LargestClusterCanBeRestored ReturnAmongStrangers SleepersFindTheirDataWithoutGroupZero \
   RestoreOfAKeyspaceWithUsers RestoreOfATableLeavesNoHalfTransaction StagedRestoreOfATableBesideTransfers \
   VerifyAndRestoreOnOtherNodes)" "${clusters[@]}"
-race ./client
+# The detector slows a transaction over 256 shards beyond the protocol's deadline of 7 s. That over 100 is raced.
+race -skip "$(named WideTransactionsCommitInTablesOfAnySize)/^256_keys" ./client
 exit $status
