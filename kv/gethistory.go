@@ -37,6 +37,9 @@ type HistoryReply struct {
 	// Splits has the last revision of each of a shard's ancestors, from the root on. An entry is 0 if
 	// that ancestor split before protocol version 8.
 	Splits []int64
+	// SplitMillis has the time of each of those splits in milliseconds, or 0 for one before protocol version 9.
+	// It comes only with Final.
+	SplitMillis []int64
 	// Seconds has the time of each of GetHistory.Revisions, or 0 if that is unknown or compacted.
 	Seconds []int64
 
@@ -96,6 +99,7 @@ func (r HistoryReply) encode(w *wire.Writer) {
 	if r.Final != nil {
 		w.I64(r.Final.EarlyMillis)
 		w.Bool(r.Final.Whole)
+		encodeNumbers(w, r.SplitMillis)
 	}
 }
 
@@ -104,6 +108,7 @@ func (d *decoder) historyReply(code uint8) Reply {
 		Oldest: d.I64(), Next: d.I64(), Revision: d.I64()}
 	if code == opFinalHistory {
 		reply.Final = &Finality{EarlyMillis: d.I64(), Whole: d.Bool()}
+		reply.SplitMillis = d.numbers(shard.MaxDepth)
 	}
 	return reply
 }
@@ -127,7 +132,10 @@ func (s *store) getHistory(op GetHistory) HistoryReply {
 	l := s.lineage()
 	reply := HistoryReply{Compacted: max(s.compacted, 0), Generation: l.generation, Seconds: s.secondsOf(op.Revisions)}
 	if h, ok := s.header(); ok && h.Depth > 0 {
-		reply.Splits = l.upTo(h.Depth, 0).splits
+		l = l.upTo(h.Depth, 0, 0)
+		if reply.Splits = l.splits; op.Final {
+			reply.SplitMillis = l.millis
+		}
 	}
 	t := timelineOf(s.storedTimeline(), s.head, clocks{since: s.clock().since})
 	t.endLoss(maxSecond)

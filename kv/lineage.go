@@ -1,6 +1,8 @@
 package kv
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -9,7 +11,8 @@ import (
 
 // From protocol version 8 on, a keyspace records where its history comes from. Every node of a split gets the row, and keeps it.
 //
-//	lineage  17 → generation 8, split 8…
+//	lineage  17 → generation 8, split 8…, tail
+//	tail, after a split under version 9 → time 8…, 0
 const tagLineage = 17
 
 var lineageKey = []byte{tagLineage}
@@ -18,6 +21,7 @@ var lineageKey = []byte{tagLineage}
 type lineage struct {
 	generation int64
 	splits     []int64 // by depth; shorter than that if the last splits were before protocol version 8
+	millis     []int64 // the time of each of them; 0 for one before protocol version 9
 }
 
 func (s *store) lineage() (l lineage) {
@@ -25,9 +29,20 @@ func (s *store) lineage() (l lineage) {
 	if !ok {
 		return l
 	}
-	r := wire.NewReader(value)
-	for l.generation = r.I64(); r.Left() > 0 && r.Err() == nil; {
-		l.splits = append(l.splits, r.I64())
+	r, hasTail := wire.NewReader(value), len(value)%2 == 1
+	depth := max(len(value)/8-1, 0)
+	if hasTail {
+		depth /= 2
+	}
+	l = lineage{generation: r.I64()}.upTo(depth, 0, 0)
+	for i := range l.splits {
+		l.splits[i] = r.I64()
+	}
+	if hasTail {
+		for i := range l.millis {
+			l.millis[i] = r.I64()
+		}
+		r.U8()
 	}
 	if r.Done() != nil {
 		panic("kv: the row of the lineage is corrupt")
@@ -41,16 +56,21 @@ func (l lineage) write(rows machine.Rows) {
 	for _, revision := range l.splits {
 		w.I64(revision)
 	}
+	if slices.ContainsFunc(l.millis, func(millis int64) bool { return millis != 0 }) {
+		for _, millis := range l.millis {
+			w.I64(millis)
+		}
+		w.U8(0)
+	}
 	rows.Set(lineageKey, w.B)
 }
 
-// upTo returns the lineage with an entry for each depth below a given one. Those that it lacks are revision.
-func (l lineage) upTo(depth int, revision int64) lineage {
-	splits := make([]int64, depth)
-	for i := copy(splits, l.splits); i < depth; i++ {
-		splits[i] = revision
-	}
-	return lineage{l.generation, splits}
+// upTo returns the lineage with an entry for each depth below a given one. Those that it lacks get a revision and a time.
+func (l lineage) upTo(depth int, revision, millis int64) lineage {
+	next := lineage{l.generation, slices.Repeat([]int64{revision}, depth), slices.Repeat([]int64{millis}, depth)}
+	copy(next.splits, l.splits)
+	copy(next.millis, l.millis)
+	return next
 }
 
 // raiseGeneration follows a jump to a revision. A counter would repeat itself when one backup is restored twice.
@@ -67,12 +87,16 @@ func (s *store) inheritLineage(x splittable, tree []machine.Rows) {
 	if !protocol.Has(s.protocol, protocol.Timestamps) {
 		return
 	}
-	l := s.lineage().upTo(x.header.Depth, 0)
+	l := s.lineage().upTo(x.header.Depth, 0, 0)
+	var millis int64
+	if protocol.Has(s.protocol, protocol.SplitTimes) {
+		millis = s.clock().Call
+	}
 	for node, rows := range tree {
 		depth := x.place(node).Depth
 		if 2*node+1 < len(tree) {
 			depth++
 		}
-		l.upTo(min(depth, shard.MaxDepth), s.revision).write(rows)
+		l.upTo(min(depth, shard.MaxDepth), s.revision, millis).write(rows)
 	}
 }

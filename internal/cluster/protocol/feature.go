@@ -136,6 +136,7 @@ const (
 	Writers                                           // every version records its writer, and a key's history can be proven
 	KeyspaceTimes                                     // all parts of a transaction date their writes with the same time
 	Permanence                                        // a permanent keyspace keeps all its history
+	SplitTimes                                        // a shard records when each of its ancestors split
 )
 
 // Since returns the first version that has the feature.
