@@ -3,6 +3,7 @@ package dynamo_test
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestUnknownParametersOfADefinitionAreRefused(t *testing.T) {
@@ -29,19 +30,42 @@ func TestUnknownParametersOfADefinitionAreRefused(t *testing.T) {
 	g.do("UpdateTable", `{"TableName": "items", "DeletionProtectionEnabled": false, "GlobalTableWitnessUpdates": []}`)
 }
 
-func TestPointInTimeRecoveryCanOnlyBeDisabled(t *testing.T) {
+func TestPointInTimeRecoverySetsTheHistory(t *testing.T) {
 	t.Parallel()
 	g := newWorld(t, startCluster(t, nil)).gateway()
 	const update = `{"TableName": "items", "PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": %s}}`
 	g.expect("TableNotFoundException", "DescribeContinuousBackups", `{"TableName": "items"}`)
 	g.expect("TableNotFoundException", "UpdateContinuousBackups", update, "false")
 	g.create(1, false)
-	if a := g.do("UpdateContinuousBackups", update, "false"); !strings.Contains(string(a.Raw), `"PointInTimeRecoveryStatus":"DISABLED"`) {
-		t.Errorf("disabling it gives %s", a.Raw)
+	const day = 24 * time.Hour
+	for i, step := range []struct {
+		operatorSets time.Duration // unless 0
+		request      string        // unless empty
+		described    string
+		history      time.Duration
+	}{
+		{0, "true", `"ENABLED","RecoveryPeriodInDays":35}`, 35 * day},
+		{0, `true, "RecoveryPeriodInDays": 7`, `"ENABLED","RecoveryPeriodInDays":7}`, 7 * day},
+		{0, "false", `"DISABLED"}`, 0},
+		{90 * day, "false", `"DISABLED"}`, 90 * day},
+		{0, "true", `"ENABLED","RecoveryPeriodInDays":35}`, 90 * day},
+		{0, "false", `"DISABLED"}`, 90 * day},
+		{day, "true", `"ENABLED","RecoveryPeriodInDays":35}`, 35 * day},
+		{day, "", `"DISABLED"}`, day},
+	} {
+		if step.operatorSets != 0 {
+			g.must(g.table().SetHistory(t.Context(), step.operatorSets))
+		}
+		if step.request != "" {
+			g.do("UpdateContinuousBackups", update, step.request)
+		}
+		a := g.do("DescribeContinuousBackups", `{"TableName": "items"}`)
+		h, err := g.table().History(t.Context())
+		if !strings.Contains(string(a.Raw), `"PointInTimeRecoveryStatus":`+step.described) || h.Period != step.history || err != nil {
+			t.Errorf("after step %d, the history is %v (%v), and the description %s", i, h.Period, err, a.Raw)
+		}
 	}
-	if a := g.expect("ValidationException", "UpdateContinuousBackups", update, "true"); !strings.Contains(a.Message, "terraform untaint") || !strings.Contains(a.Message, "`tagma revert`") {
-		t.Errorf("enabling it gives %s", a.Raw)
-	}
+	g.expect("ValidationException", "UpdateContinuousBackups", update, `true, "RecoveryPeriodInDays": 36`)
 	if a := g.expect("UnknownOperationException", "RestoreTableToPointInTime", `{}`); !strings.Contains(a.Message, "`tagma revert`") {
 		t.Errorf("restoring gives %s", a.Raw)
 	}

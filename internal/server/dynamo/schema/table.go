@@ -46,6 +46,8 @@ type Table struct {
 	// Protected makes DeleteTable fail.
 	Protected bool              `json:"protected,omitzero"`
 	Tags      map[string]string `json:"tags,omitzero"`
+	// RecoveryDays is the period to which point-in-time recovery has set the table's history, or 0 while that is disabled.
+	RecoveryDays int64 `json:"recovery_days,omitzero"`
 
 	// These are only stored and reported.
 	OnDemand bool     `json:"on_demand,omitzero"`
