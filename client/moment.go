@@ -101,6 +101,15 @@ func (x TableControl) Present(ctx context.Context, keys kv.Interval, mayPause bo
 	return t.newMoment(snapshot.revisions, 0, true), nil
 }
 
+// AwaitTime waits until the agreed time of all shards has reached a second, so that none can date anything earlier.
+// It does not wait for a group whose clock is more than about ten seconds behind.
+func (x TableControl) AwaitTime(ctx context.Context, second int64) error {
+	t := x.table
+	r := timeResolver{table: t, each: t.shardsOf(kv.Interval{Key: []byte{0}, End: []byte{0}}), patience: presentPatience, anyAge: true}
+	_, err := r.ask(ctx, second, true)
+	return t.explain(ctx, err)
+}
+
 // settled returns revisions that have every acknowledged write to some keys. If dated is set, it also returns a second after those writes.
 func (r *timeResolver) settled(ctx context.Context, keys kv.Interval, dated bool) (at shardRevisions, next int64, _ error) {
 	var mu sync.Mutex

@@ -200,7 +200,7 @@ type sequenceNumberRange struct {
 	EndingSequenceNumber   string `json:",omitzero"`
 }
 
-// shardBytes is the memory of a shard's description, with its share of those that were read in vain.
+// shardBytes is the memory of a shard's description, with that of a leaf that is being read.
 const shardBytes = 4 << 10
 
 func (c *call) describeStream(ctx context.Context, in *describeStreamInput) (out struct{ StreamDescription streamDescription }, _ error) {
@@ -241,6 +241,13 @@ func (c *call) describeStream(ctx context.Context, in *describeStreamInput) (out
 type getShardIteratorInput struct {
 	StreamArn, ShardID, SequenceNumber string
 	ShardIteratorType                  stream.Start
+	Timestamp                          *float64 // seconds since 1970
+}
+
+// second returns the one in which the Timestamp is, or 0. Records are dated by the second.
+func (in *getShardIteratorInput) second() int64 {
+	const never = 1 << 40
+	return int64(min(max(*cmp.Or(in.Timestamp, new(float64)), 0), never))
 }
 
 func (c *call) getShardIterator(ctx context.Context, in *getShardIteratorInput) (out struct{ ShardIterator string }, _ error) {
@@ -250,7 +257,8 @@ func (c *call) getShardIterator(ctx context.Context, in *getShardIteratorInput) 
 		v.text("shardId", in.ShardID, 28, 65)
 	}
 	v.required("shardIteratorType", start != "")
-	v.enum("shardIteratorType", string(start), string(stream.AfterNumber), string(stream.Latest), string(stream.AtNumber), string(stream.TrimHorizon))
+	v.enum("shardIteratorType", string(start),
+		string(stream.AfterNumber), string(stream.Latest), string(stream.AtNumber), string(stream.TrimHorizon), string(stream.AtTime))
 	s, err := c.openStream(ctx, in.StreamArn, v)
 	if err != nil {
 		return out, err
@@ -258,7 +266,10 @@ func (c *call) getShardIterator(ctx context.Context, in *getShardIteratorInput) 
 	if needsNumber := start == stream.AtNumber || start == stream.AfterNumber; needsNumber != (in.SequenceNumber != "") {
 		return out, apierr.Invalid("Give a SequenceNumber with the ShardIteratorType AT_SEQUENCE_NUMBER or AFTER_SEQUENCE_NUMBER, and with no other")
 	}
-	out.ShardIterator, err = s.Iterator(ctx, in.ShardID, start, in.SequenceNumber)
+	if (start == stream.AtTime) != (in.Timestamp != nil) {
+		return out, apierr.Invalid("Give a Timestamp with the ShardIteratorType AT_TIMESTAMP, and with no other")
+	}
+	out.ShardIterator, err = s.Iterator(ctx, in.ShardID, start, in.SequenceNumber, in.second())
 	return out, err
 }
 

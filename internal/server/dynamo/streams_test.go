@@ -369,11 +369,15 @@ func TestRestoreEndsAStreamWithAnError(t *testing.T) {
 	g := newWorld(t, startCluster(t, nil)).gateway()
 	g.maintain()
 	old := g.createStreamed(1, bothImages)
-	id := old.shards()[0].ShardID
 	g.put("a", "saved")
-	restore := g.backUp()
-	for range 2 { // the same backup must give another generation each time
+	restore, used := g.backUp(), map[string]bool{}
+	for range 3 { // the same backup must give another generation each time
 		g.put("a", "lost")
+		id := old.shards()[0].ShardID
+		if used[id] {
+			g.Errorf("shard ID %s is that of an earlier stream", id)
+		}
+		used[id] = true
 		records, iterator := old.drain(old.seek("", id, "TRIM_HORIZON", ""), 1000)
 		restore()
 		old.askStreams(notFound, "GetRecords", `{"ShardIterator": %q}`, iterator)
@@ -381,7 +385,8 @@ func TestRestoreEndsAStreamWithAnError(t *testing.T) {
 		old.seek(notFound, id, "TRIM_HORIZON", "")
 		renewed := g.latestStream()
 		g.awaitActive()
-		renewed.seek(notFound, id, "AFTER_SEQUENCE_NUMBER", records[0].Dynamodb.SequenceNumber)
+		renewed.seek(notFound, id, "TRIM_HORIZON", "")
+		renewed.seek(notFound, renewed.shards()[0].ShardID, "AFTER_SEQUENCE_NUMBER", records[0].Dynamodb.SequenceNumber)
 		g.put("a", "new")
 		g.expectRecords(renewed.readAll(1000), "MODIFY a saved>new")
 		old = renewed

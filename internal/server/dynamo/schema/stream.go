@@ -39,7 +39,12 @@ type Stream struct {
 	Ended     int64 `json:"ended,omitzero"` // the cluster's time when it became StreamDisabled, in milliseconds
 	// Generation is that of the schema's shard when the stream was added or restarted.
 	Generation int64 `json:"generation,omitzero"`
+	// Resumed is when it last began in a restored or recovered table, in milliseconds. Its shards then need new IDs.
+	Resumed int64 `json:"resumed,omitzero"`
 }
+
+// ShardsCreated returns the time in the IDs of its first shards, in milliseconds.
+func (s *Stream) ShardsCreated() int64 { return max(s.Created, s.Resumed) }
 
 // IsOn reports whether the stream is wanted for new writes.
 func (s *Stream) IsOn() bool { return s.State == StreamEnabling || s.State == StreamEnabled }

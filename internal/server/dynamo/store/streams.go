@@ -59,7 +59,7 @@ func AddStream(t *schema.Table, view schema.StreamView) error {
 func nextCreation(t *schema.Table) int64 {
 	created := time.Now().UnixMilli()
 	for _, older := range t.Streams {
-		created = max(created, older.Created+1)
+		created = max(created, older.ShardsCreated()+1)
 	}
 	return created
 }
@@ -202,6 +202,9 @@ func (k *task) beginStream(ctx context.Context, _ *schema.Table, s *schema.Strea
 	s.State = schema.StreamEnabled
 	if s.FromStart {
 		return nil, nil
+	}
+	if s.Generation != 0 {
+		s.Resumed = max(time.Now().UnixMilli(), s.ShardsCreated()+2) // the shards of earlier splits have that time plus 1
 	}
 	revisions, err := k.revisions(ctx)
 	if err != nil {

@@ -53,6 +53,7 @@ type handle struct {
 	contended contendedRows
 	sweeps    sweepTimes
 	cuts      cuts
+	shardList atomic.Pointer[ShardList]
 	counts    tableCounts
 	surveys   surveys
 	lossUnder atomic.Pointer[schema.Table] // the schema of the last NoteLoss

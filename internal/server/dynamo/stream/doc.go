@@ -13,6 +13,8 @@
 // For example, shard 0 splits at revision 90, and its half 0/1 at 120. Then 0 has the revisions up to 90 of the leaves 0/0, 0/10
 // and 0/11, and 0/1 has the revisions 91 to 120 of the last two.
 //
+// A shard's ID has the time of its creation, and no list has it while a lower one can still appear (list.go).
+//
 // # Restores
 //
 // A restore or a lossy recovery takes back changes that a consumer may have seen, and gives a shard a new generation. Sequence

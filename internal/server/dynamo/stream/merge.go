@@ -37,9 +37,9 @@ type leafWalk struct {
 	subtrees []shard.Place // not read yet; the deepest last, which bounds them by leavesAtOnce for each level
 }
 
-// next takes the subtrees of a wave, and returns none at the end.
-func (w *leafWalk) next() []shard.Place {
-	rest := max(len(w.subtrees)-leavesAtOnce, 0)
+// take removes the subtrees of a wave of some size, and returns none at the end.
+func (w *leafWalk) take(size int) []shard.Place {
+	rest := max(len(w.subtrees)-size, 0)
 	wave := slices.Clone(w.subtrees[rest:])
 	w.subtrees = w.subtrees[:rest]
 	return wave
@@ -60,7 +60,7 @@ func (w *leafWalk) found(top, leaf shard.Place) error {
 // It also returns a leaf that has made it move, if one has.
 func (s *Stream) oldest(ctx context.Context, x span, from kv.Position) (_ kv.Position, compacted shard.Place, _ error) {
 	for walk := (leafWalk{[]shard.Place{x.place}}); len(walk.subtrees) > 0 && from.Revision <= x.last; {
-		wave := walk.next()
+		wave := walk.take(leavesAtOnce)
 		leaves, results := make([]shard.Place, len(wave)), make([]kv.Result, len(wave))
 		err := s.together(len(wave), func(s *Stream, i int) (err error) {
 			leaves[i], results[i], err = s.readFirstLeaf(ctx, wave[i], kv.ChangeLog{Keys: schema.Items, From: from})
@@ -111,7 +111,7 @@ func (s *Stream) readPage(ctx context.Context, x span, from kv.Position, limit i
 }
 
 func (s *Stream) readWave(ctx context.Context, x span, from kv.Position, walk *leafWalk, p *page) error {
-	wave := walk.next()
+	wave := walk.take(leavesAtOnce)
 	op := kv.ChangeLog{Keys: schema.Items, From: from, To: min(p.end.Revision, x.last), Count: uint16(p.limit), Bytes: uint32(pageBytes / len(wave))}
 	leaves, results, held := make([]shard.Place, len(wave)), make([]kv.Result, len(wave)), make([]memory.Hold, len(wave))
 	for i := range held {

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -28,6 +29,7 @@ type rootHistory struct {
 func newRootHistory(leaves int, changes int64, valueBytes int) *rootHistory {
 	m := &rootHistory{revisions: map[shard.Place][]int64{}, value: make([]byte, valueBytes), compacted: map[shard.Place]int64{}}
 	m.leaves, m.closedAt, m.revision = []shard.Place{{}}, map[shard.Place]int64{}, changes
+	m.millis = map[shard.Place]int64{}
 	random := rand.New(rand.NewPCG(1, 2))
 	m.growTo(leaves, random)
 	for revision := range changes {
@@ -71,8 +73,8 @@ func (m *rootHistory) open(t *testing.T) (*Stream, span) {
 	changes := func(ctx context.Context, p shard.Place, op kv.ChangeLog, _ *memory.Hold) (shard.Place, kv.Result, error) {
 		return m.read(ctx, p, op)
 	}
-	s := &Stream{Stream: someStream, Schema: &schema.Table{}, tree: tree{1, m.read, changes, func() { m.losses.Add(1) }, nil}}
-	root, err := s.find(t.Context(), shardID(someStream, shard.Place{}))
+	s := &Stream{Stream: someStream, Schema: &schema.Table{}, tree: tree{1, m.read, changes, nil, new(atomic.Pointer[store.ShardList]), func() { m.losses.Add(1) }, nil}}
+	root, err := s.find(t.Context(), shardID(someStream.Created, shard.Place{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +123,7 @@ func TestTrimmedShardCostsFewReads(t *testing.T) {
 	s, root := m.open(t)
 	m.reads.Store(0)
 	_, err := s.readPage(t.Context(), root, kv.Position{Revision: 1}, 1000)
-	from, horizonErr := s.horizon(t.Context(), root)
+	from, horizonErr := s.horizon(t.Context(), root, root.after+1)
 	if !errors.Is(err, errTrimmed) || horizonErr != nil || from.Revision <= root.last || m.reads.Load() > 4 {
 		t.Errorf("a page gives %v, and the horizon is %v (%v), after %d reads", err, from, horizonErr, m.reads.Load())
 	}
@@ -134,7 +136,7 @@ func TestRecoveredLeafHasNoIterator(t *testing.T) {
 	m.compacted[m.recovered] = m.revision
 	s, root := m.open(t)
 	for _, p := range []shard.Place{m.recovered, root.place} {
-		if _, err := s.Iterator(t.Context(), shardID(someStream, p), TrimHorizon, ""); !errors.Is(err, errRestored) {
+		if _, err := s.Iterator(t.Context(), shardID(someStream.Created, p), TrimHorizon, "", 0); !errors.Is(err, errRestored) {
 			t.Errorf("TRIM_HORIZON of %s gives %v", p, err)
 		}
 	}

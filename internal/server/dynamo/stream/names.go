@@ -36,23 +36,24 @@ func NameOf(t *schema.Table, s *schema.Stream) Name {
 	return Name{t.Name, label}
 }
 
-// shardID sorts by place, and a shard before its descendants. Kinesis's adapter takes its second part for a time.
-func shardID(s *schema.Stream, p shard.Place) string {
-	return fmt.Sprintf("shardId-%020d-%02x%016x%02x", s.Created, p.Root, p.Prefix, p.Depth)
+// shardID sorts by the shard's time of creation in milliseconds, which consumers read from it. Among equal times it
+// sorts by place, and a shard before its descendants.
+func shardID(created int64, p shard.Place) string {
+	return fmt.Sprintf("shardId-%020d-%02x%016x%02x", created, p.Root, p.Prefix, p.Depth)
 }
 
-// parseShardID reports whether a stream could have a shard with an ID.
-func parseShardID(s *schema.Stream, id string) (shard.Place, bool) {
+// placeOfShard returns the only place at which a shard could have an ID.
+func placeOfShard(id string) (shard.Place, bool) {
 	const digits = 2 + 16 + 2
 	if len(id) < digits {
 		return shard.Place{}, false
 	}
 	text := id[len(id)-digits:]
-	root, _ := strconv.ParseUint(text[:2], 16, 8) // what does not parse fails the comparison below
+	root, _ := strconv.ParseUint(text[:2], 16, 8) // what does not parse is no shard's ID
 	prefix, _ := strconv.ParseUint(text[2:18], 16, 64)
 	depth, _ := strconv.ParseUint(text[18:], 16, 8)
 	p := shard.Place{Root: int(root), Depth: int(depth), Prefix: prefix}
-	return p, validPlace(p) && id == shardID(s, p)
+	return p, validPlace(p)
 }
 
 func validPlace(p shard.Place) bool { return p.Depth <= shard.MaxDepth && p.Prefix<<p.Depth == 0 }

@@ -20,7 +20,7 @@ func TestNamesThatConsumersStore(t *testing.T) {
 	for got, want := range map[string]string{
 		NameOf(&schema.Table{}, someStream).Label:               "2027-01-15T08:00:00.123",
 		NameOf(&schema.Table{Generation: 77}, someStream).Label: "2027-01-15T08:00:00.1230000000077",
-		shardID(someStream, somePlace):                          "shardId-00000001800000000123-11400000000000000002",
+		shardID(someStream.Created, somePlace):                  "shardId-00000001800000000123-11400000000000000002",
 		someSequence.String():                                   "1" + "0000000000000000900" + "0000000004" + "0000021120",
 
 		iterator{Name{"items", "label"}, somePlace, someSequence}.String(): "AQAAAAVpdGVtcwAAAAVsYWJlbBECQAAAAAAAAAAAAAAAAAADhAAAAAQAAAAAAABSgA",
@@ -40,13 +40,13 @@ func TestLongestIteratorIsAccepted(t *testing.T) {
 
 func FuzzNames(f *testing.F) {
 	f.Add(iterator{Name{"items", "label"}, somePlace, someSequence}.String())
-	f.Add(shardID(someStream, somePlace))
+	f.Add(shardID(someStream.Created, somePlace))
 	f.Add(someSequence.String())
 	f.Add("1" + strings.Repeat("9", sequenceDigits-1))
 	f.Fuzz(func(t *testing.T, text string) {
 		allocs.Decoder(t, allocs.Default, text, func(text string) {
 			_, _ = parseIterator(text)
-			parseShardID(someStream, text)
+			placeOfShard(text)
 			parseSequence(text)
 		})
 		if it, err := parseIterator(text); err == nil {
@@ -54,7 +54,7 @@ func FuzzNames(f *testing.F) {
 				t.Errorf("the iterator is %+v", it)
 			}
 		}
-		if p, ok := parseShardID(someStream, text); ok && (shardID(someStream, p) != text || ancestor(p, p.Depth) != p) {
+		if p, ok := placeOfShard(text); ok && ancestor(p, p.Depth) != p {
 			t.Errorf("the shard is %+v", p)
 		}
 		if s, ok := parseSequence(text); ok && (s.String() != text || comparePositions(skip(s.Position, 1), s.Position) <= 0) {

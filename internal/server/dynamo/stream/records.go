@@ -18,16 +18,17 @@ import (
 // Start says where an iterator begins, in the words of the API.
 type Start string
 
-// The starts. The last two need a sequence number.
+// The starts. The last two need a sequence number, and AtTime a time.
 const (
 	TrimHorizon Start = "TRIM_HORIZON"
 	Latest      Start = "LATEST"
+	AtTime      Start = "AT_TIMESTAMP"
 	AtNumber    Start = "AT_SEQUENCE_NUMBER"
 	AfterNumber Start = "AFTER_SEQUENCE_NUMBER"
 )
 
-// Iterator returns an iterator for one of the stream's shards.
-func (s *Stream) Iterator(ctx context.Context, shardID string, start Start, number string) (string, error) {
+// Iterator returns an iterator for one of the stream's shards. second counts from 1970.
+func (s *Stream) Iterator(ctx context.Context, shardID string, start Start, number string, second int64) (string, error) {
 	x, err := s.find(ctx, shardID)
 	if err != nil {
 		return "", err
@@ -35,7 +36,9 @@ func (s *Stream) Iterator(ctx context.Context, shardID string, start Start, numb
 	from := kv.Position{Revision: x.last + 1}
 	switch start {
 	case TrimHorizon:
-		from, err = s.horizon(ctx, x)
+		from, err = s.horizon(ctx, x, x.after+1)
+	case AtTime:
+		from, err = s.firstFrom(ctx, x, second)
 	case AtNumber:
 		from, err = s.resume(ctx, x, number, 0)
 	case AfterNumber:
@@ -47,9 +50,24 @@ func (s *Stream) Iterator(ctx context.Context, shardID string, start Start, numb
 	return iterator{s.Name, x.place, sequence{from, x.generation}}.String(), nil
 }
 
-// horizon returns the oldest position of a shard. It skips what a leaf has compacted, unless a recovery has done that.
-func (s *Stream) horizon(ctx context.Context, x span) (kv.Position, error) {
-	first := kv.Position{Revision: x.after + 1}
+// firstFrom returns the position of a shard's first record from a second on. Every leaf has the timestamps of its ancestors.
+// A time that the history cannot resolve gives the oldest position, so that no later record is skipped.
+func (s *Stream) firstFrom(ctx context.Context, x span, second int64) (kv.Position, error) {
+	second = max(second, 1)
+	_, result, err := s.readFirstLeaf(ctx, x.place, kv.GetHistory{At: second})
+	if err != nil {
+		return kv.Position{}, err
+	}
+	before := x.after // the last revision to skip
+	if history := result.Reply.(kv.HistoryReply); history.Next == second {
+		before = min(max(cmp.Or(history.Revision, x.last), x.after), x.last)
+	}
+	return s.horizon(ctx, x, before+1)
+}
+
+// horizon returns the oldest position of a shard from a revision on. It skips what a leaf has compacted, unless a recovery has done that.
+func (s *Stream) horizon(ctx context.Context, x span, revision int64) (kv.Position, error) {
+	first := kv.Position{Revision: revision}
 	oldest, compacted, err := s.oldest(ctx, x, first)
 	if err == nil && oldest != first {
 		_, _, err = s.lineageOf(ctx, compacted)

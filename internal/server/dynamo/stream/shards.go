@@ -3,7 +3,7 @@ package stream
 import (
 	"cmp"
 	"context"
-	"slices"
+	"errors"
 	"sync"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
@@ -18,15 +18,29 @@ type lineage struct {
 	revision   int64
 	generation generation
 	splits     []int64 // the last revision of each ancestor, by depth
+	millis     []int64 // the time of each of those splits, if it was asked for and is known
 }
 
 // lineageOf reads the first leaf of a place, and reports whether the table has a shard there.
 // It fails if that leaf was restored or recovered after the stream's beginning.
 func (s *Stream) lineageOf(ctx context.Context, p shard.Place) (lineage, bool, error) {
+	return s.readLineage(ctx, p, kv.GetHistory{})
+}
+
+// datedLineageOf is lineageOf with the times of the splits.
+func (s *Stream) datedLineageOf(ctx context.Context, p shard.Place) (lineage, bool, error) {
+	l, exists, err := s.readLineage(ctx, p, kv.GetHistory{At: 1, Final: true})
+	if errors.Is(err, kv.CodeMalformed) { // the group is not upgraded yet
+		return s.lineageOf(ctx, p)
+	}
+	return l, exists, err
+}
+
+func (s *Stream) readLineage(ctx context.Context, p shard.Place, op kv.GetHistory) (lineage, bool, error) {
 	if p.Root >= s.roots {
 		return lineage{}, false, nil
 	}
-	leaf, result, err := s.readFirstLeaf(ctx, p, kv.GetHistory{})
+	leaf, result, err := s.readFirstLeaf(ctx, p, op)
 	if err != nil {
 		return lineage{}, false, err
 	}
@@ -40,7 +54,23 @@ func (s *Stream) lineageOf(ctx context.Context, p shard.Place) (lineage, bool, e
 	if len(history.Splits) != leaf.Depth {
 		return lineage{}, false, apierr.New(apierr.Internal, "Shard %s of the table reports %d ancestors", leaf, len(history.Splits))
 	}
-	return lineage{leaf, result.Revision, shorten(history.Generation), history.Splits}, leaf.Depth >= p.Depth, nil
+	return lineage{leaf, result.Revision, shorten(history.Generation), history.Splits, history.SplitMillis}, leaf.Depth >= p.Depth, nil
+}
+
+// createdAt returns the time in the ID of a leaf's ancestor, or of the leaf itself. It is never before the parent's,
+// whatever the clocks were. A split before protocol version 9 has no time, so its children keep the parent's.
+func (s *Stream) createdAt(l lineage, depth int) int64 {
+	created := s.ShardsCreated()
+	for _, millis := range l.millis[:min(depth, len(l.millis))] {
+		if millis != 0 {
+			created = max(created, millis, s.ShardsCreated()+1)
+		}
+	}
+	return created
+}
+
+func (s *Stream) idAt(l lineage, depth int) string {
+	return shardID(s.createdAt(l, depth), ancestor(l.leaf, depth))
 }
 
 func ancestor(p shard.Place, depth int) shard.Place {
@@ -104,121 +134,18 @@ func (x span) edge(revision int64, side uint32) sequence {
 	return sequence{kv.Position{Revision: revision, Sub: afterChanges + 2*uint32(x.place.Depth) + side}, x.generation}
 }
 
-// Shard describes one of a stream's shards.
-type Shard struct {
-	ID, ParentID string // the second is empty unless the parent is a shard of the stream
-	First, Last  string // sequence numbers; the second is empty while the shard is open
-}
-
-// entry is a shard, or a subtree that is not read yet.
-type entry struct {
-	place shard.Place
-	shard *Shard
-}
-
-// expand returns the shards from the top of a subtree down to its first leaf, and then the subtrees that follow.
-func (s *Stream) expand(ctx context.Context, top shard.Place) ([]entry, error) {
-	if !s.reaches(top) {
-		return nil, nil
-	}
-	l, exists, err := s.lineageOf(ctx, top)
-	if !exists {
-		return nil, err
-	}
-	var entries []entry
-	for depth := top.Depth; depth <= l.leaf.Depth; depth++ {
-		if x, ok := s.spanAt(l, depth); ok {
-			entries = append(entries, entry{x.place, s.describe(l, x)})
-		}
-	}
-	for _, p := range following(l.leaf, top) {
-		entries = append(entries, entry{place: p})
-	}
-	return entries, nil
-}
-
-func (s *Stream) describe(l lineage, x span) *Shard {
-	d := &Shard{ID: shardID(s.Stream, x.place), First: x.first().String()}
-	if x.closed {
-		d.Last = x.final().String()
-	}
-	if x.place.Depth == 0 {
-		return d
-	}
-	if parent, ok := s.spanAt(l, x.place.Depth-1); ok {
-		d.ParentID = shardID(s.Stream, parent.place)
-	}
-	return d
-}
-
-// Shards returns the first shards whose IDs follow after, which may be empty, and whether there are more.
-// Its work depends on the limit and on the depth of the splits, and not on the number of shards.
-func (s *Stream) Shards(ctx context.Context, after string, limit int) ([]Shard, bool, error) {
-	var start shard.Place
-	if after != "" {
-		var ok bool
-		if start, ok = parseShardID(s.Stream, after); !ok {
-			return nil, false, apierr.Invalid("Invalid ExclusiveStartShardId. Use the LastEvaluatedShardId of the same stream.")
-		}
-	}
-	entries := []entry{{place: start}}
-	for _, p := range following(start, ancestor(start, 0)) {
-		entries = append(entries, entry{place: p})
-	}
-	for root := start.Root + 1; root < s.roots; root++ {
-		entries = append(entries, entry{place: shard.Place{Root: root}})
-	}
-	return s.list(ctx, entries, limit, func(e entry) bool { return e.shard == nil || e.shard.ID > after })
-}
-
-// Children is Shards for those with one parent.
-func (s *Stream) Children(ctx context.Context, parentID, after string, limit int) ([]Shard, bool, error) {
-	parent, err := s.find(ctx, parentID)
-	if err != nil || !parent.closed || parent.place.Depth == shard.MaxDepth {
-		return nil, false, err
-	}
-	entries := []entry{{place: parent.place.Child(0)}, {place: parent.place.Child(1)}}
-	return s.list(ctx, entries, limit, func(e entry) bool { return e.shard != nil && e.shard.ParentID == parentID && e.shard.ID > after })
-}
-
-// list expands the subtrees among the first entries, all at once, until only shards are left there.
-func (s *Stream) list(ctx context.Context, entries []entry, limit int, wanted func(entry) bool) (shards []Shard, more bool, _ error) {
-	for s.State != schema.StreamEnabling {
-		first := entries[:min(len(entries), limit+1)]
-		if !slices.ContainsFunc(first, func(e entry) bool { return e.shard == nil }) {
-			for _, e := range first[:min(len(first), limit)] {
-				shards = append(shards, *e.shard)
-			}
-			return shards, len(first) > limit, nil
-		}
-		expanded := make([][]entry, len(first))
-		err := s.together(len(first), func(s *Stream, i int) (err error) {
-			if expanded[i] = first[i : i+1]; first[i].shard == nil {
-				expanded[i], err = s.expand(ctx, first[i].place)
-			}
-			return err
-		})
-		if err != nil {
-			return nil, false, err
-		}
-		kept := slices.DeleteFunc(slices.Concat(expanded...), func(e entry) bool { return !wanted(e) })
-		entries = append(kept, entries[len(first):]...)
-	}
-	return nil, false, nil
-}
-
 // find returns the shard with an ID.
 func (s *Stream) find(ctx context.Context, id string) (span, error) {
-	p, ok := parseShardID(s.Stream, id)
+	p, ok := placeOfShard(id)
 	if !ok {
 		return span{}, errNoShard
 	}
-	l, exists, err := s.lineageOf(ctx, p)
+	l, exists, err := s.datedLineageOf(ctx, p)
 	if !exists {
 		return span{}, cmp.Or(err, error(errNoShard))
 	}
 	x, ok := s.spanAt(l, p.Depth)
-	if !ok {
+	if !ok || id != s.idAt(l, p.Depth) {
 		return span{}, errNoShard
 	}
 	return x, nil

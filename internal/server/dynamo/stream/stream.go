@@ -3,6 +3,7 @@ package stream
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
@@ -29,12 +30,14 @@ type tree struct {
 	roots         int
 	readFirstLeaf func(context.Context, shard.Place, kv.Op) (shard.Place, kv.Result, error)
 	readChanges   func(context.Context, shard.Place, kv.ChangeLog, *memory.Hold) (shard.Place, kv.Result, error)
+	awaitTime     func(ctx context.Context, second int64) error
+	lastList      *atomic.Pointer[store.ShardList]
 	noteLoss      func()
 	fanOut        func(calls int) tree // the same for so many concurrent reads; nil if that makes no difference
 }
 
 func treeOf(tables *store.Store, t *store.Table) tree {
-	return tree{t.Roots(), t.ReadFirstLeaf, t.ReadChanges, func() { tables.NoteLoss(t) },
+	return tree{t.Roots(), t.ReadFirstLeaf, t.ReadChanges, t.AwaitTime, t.LastShardList(), func() { tables.NoteLoss(t) },
 		func(calls int) tree { return treeOf(tables, t.FanOut(calls)) }}
 }
 
