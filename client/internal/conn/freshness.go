@@ -126,7 +126,18 @@ func (f *Freshness) Keep() {
 func (f *Freshness) release() {
 	x := f.lock()
 	defer f.all.mu.Unlock()
-	if x.committed.IsZero() && (x.Seen() == 0 || x.Seen() == EmptyRevision && !x.custom) {
+	if x.isEmpty() {
 		delete(f.all.byName, f.keyspace)
 	}
+}
+
+// isEmpty reports whether the keyspace was never seen with data.
+func (f *Freshness) isEmpty() bool {
+	x := f.lock()
+	defer f.all.mu.Unlock()
+	return x.isEmpty()
+}
+
+func (x *floor) isEmpty() bool {
+	return x.committed.IsZero() && (x.Seen() == 0 || x.Seen() == EmptyRevision && !x.custom)
 }

@@ -89,8 +89,9 @@ type Router struct {
 
 	mu        sync.Mutex
 	closed    bool
-	keyspaces map[Binding]*Keyspace // used within sessionIdle
+	keyspaces map[Binding]*Keyspace // used within sessionIdle; see trim for their bound
 	ready     []*Keyspace           // with new or cancelled calls
+	trimAt    int                   // how many keyspaces make the next round trim them
 }
 
 // Binding says what a session is for.
@@ -121,7 +122,9 @@ func (r *Router) Bind(b Binding) *Keyspace {
 		if s.path = r.table.Path(s.Name); s.path.IsPinned() {
 			s.path = r.table.Pinned(b.Group)
 		}
-		r.keyspaces[b] = s
+		if r.keyspaces[b] = s; r.needsTrim() { // its calls may all be refused without a round
+			tell(r.wake)
+		}
 	}
 	return s
 }
@@ -251,7 +254,13 @@ func (r *Router) enlist() {
 	ready := r.ready
 	r.ready = nil
 	for _, s := range ready {
-		s.scheduled, s.used = false, time.Now()
+		s.used = time.Now()
+	}
+	if r.needsTrim() {
+		r.trim()
+	}
+	for _, s := range ready {
+		s.scheduled = false
 	}
 	r.mu.Unlock()
 	for _, s := range ready {
