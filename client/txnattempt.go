@@ -97,10 +97,14 @@ func (a *attempt) chooseCoordinator(t *turns) int {
 	return start
 }
 
+// timeToPrepare returns how much of a call's remaining time an attempt has for its parts.
+func timeToPrepare(left time.Duration) time.Duration {
+	return min(left-min(left/4, releaseTime), prepareTime)
+}
+
 // run returns which branch has committed, or an error.
 func (a *attempt) run(ctx context.Context, end time.Time) (succeeded bool, _ error) {
-	left := time.Until(end)
-	until := time.Now().Add(min(left-min(left/4, releaseTime), prepareTime))
+	until := time.Now().Add(timeToPrepare(time.Until(end)))
 	preparing, stop := context.WithDeadline(ctx, until)
 	defer stop()
 	// Doubtful parts go first, so that the others lock nothing for a transaction that cannot commit.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,7 +94,7 @@ func TestWideWindowFollowsTheSpeedOfTheCluster(t *testing.T) {
 			room = append(room, attempts)
 		}
 		for _, took := range []time.Duration{quick, slow, slow, slow, quick} {
-			w.adapt(width, took, nil)
+			w.adapt(width, took, prepareTime, nil)
 			measure()
 		}
 		s.answer = accept
@@ -111,7 +113,7 @@ func TestWideWindowTimesAttemptsFromTheirAdmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var state txnState
 		p := &plan{shares: make([]*share, twophase.MaxParts)}
-		p.turns = &turns{state: &state, retry: &backoff{end: time.Now().Add(time.Hour)}}
+		p.turns = &turns{state: &state, began: time.Now(), retry: &backoff{end: time.Now().Add(time.Hour)}}
 		admitted := make(chan func(error), 5)
 		for range cap(admitted) {
 			go func() {
@@ -134,11 +136,50 @@ func TestWideWindowTimesAttemptsFromTheirAdmission(t *testing.T) {
 	})
 }
 
+// The cluster divides its time among the attempts in flight, and one that runs out of time has wasted its share.
+func TestManyWideCallersCommitAsMuchAsOne(t *testing.T) {
+	const timeout, step = 5 * time.Second, 10 * time.Millisecond
+	for _, cost := range []time.Duration{300 * time.Millisecond, 1200 * time.Millisecond, 2500 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			var state txnState
+			var running, commits atomic.Int64
+			attempt := func(until time.Time) error {
+				running.Add(1)
+				defer running.Add(-1)
+				for done := time.Duration(0); done < cost; done += step / time.Duration(running.Load()) {
+					if time.Sleep(step); time.Now().After(until) {
+						return errAborted
+					}
+				}
+				commits.Add(1)
+				return nil
+			}
+			var callers sync.WaitGroup
+			end := time.Now().Add(time.Minute)
+			for range 48 {
+				callers.Go(func() {
+					for time.Now().Before(end) {
+						p := &plan{shares: make([]*share, twophase.MaxParts)}
+						p.turns = &turns{state: &state, began: time.Now(), retry: &backoff{end: time.Now().Add(timeout)}}
+						if leave, ok := p.enterWindow(t.Context()); ok {
+							leave(attempt(time.Now().Add(timeToPrepare(time.Until(p.turns.retry.end)))))
+						}
+					}
+				})
+			}
+			callers.Wait()
+			if alone := int64(time.Minute / cost); commits.Load() < alone*3/4 {
+				t.Errorf("at %v each, 48 callers commit %d transactions, and one would commit %d", cost, commits.Load(), alone)
+			}
+		})
+	}
+}
+
 // A caller with a short timeout fails quickly, which must not count as a sign of a fast cluster.
 func TestFailuresDoNotEnlargeTheWideWindow(t *testing.T) {
 	scripted(t, func(s *script) {
 		w := &s.c.txns.wide
-		w.adapt(twophase.MaxParts, time.Second, errAborted)
+		w.adapt(twophase.MaxParts, time.Second, prepareTime, errAborted)
 		s.answer = func(string, kv.Op) (kv.Reply, error) { return nil, kv.CodeConflict }
 		if err := s.transactIn(twophase.NarrowParts + 1); !errors.Is(err, ErrConflict) || w.withheld != wideParts/2 {
 			t.Errorf("after a timeout and conflicts, the window has %d parts: %v", wideParts-w.withheld, err)

@@ -106,40 +106,52 @@ func (w *attemptWindow) count(l *lane, change int) {
 //
 // A slow cluster may need more than prepareTime for a full window. All its attempts would then be aborted
 // together, and so would their retries. The window therefore shrinks while attempts take long.
+//
+// In a long queue, each attempt would start just before its deadline, and fail after most of its work. So one
+// that has waited starts only if it has more time left than recent attempts have taken, and is otherwise refused.
 type wideWindow struct {
 	mu       sync.Mutex
 	inFlight int            // parts
 	withheld int            // by how many parts the window is smaller than wideParts
+	recent   time.Duration  // that attempts have lately taken; it follows a longer one at once
 	waiting  []*wideAttempt // in order of arrival
 }
 
 type wideAttempt struct {
 	parts    int
-	admitted chan struct{}
+	until    time.Time // by which it must be over
+	admitted chan bool // capacity 1; gets the result when it leaves the queue
 }
 
-// enter waits until so many parts fit, and reports false if that takes until a time. The caller then calls leave.
+// enter waits until so many parts fit, and reports false if the attempt could then not be over by a time. Otherwise the caller calls leave.
 func (w *wideWindow) enter(ctx context.Context, until time.Time, parts int) bool {
-	a := &wideAttempt{parts, make(chan struct{})}
+	a := &wideAttempt{parts, until, make(chan bool, 1)}
 	w.mu.Lock()
+	if len(w.waiting) == 0 && w.fits(parts) { // however long others have taken, or nothing would measure that again
+		w.inFlight += parts
+		w.mu.Unlock()
+		return true
+	}
 	w.waiting = append(w.waiting, a)
-	w.admit()
 	w.mu.Unlock()
 	select {
-	case <-a.admitted:
-		return true
+	case admitted := <-a.admitted:
+		return admitted
 	case <-ctx.Done():
 	case <-time.After(time.Until(until)):
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at := slices.Index(w.waiting, a)
-	if at >= 0 {
-		w.waiting = slices.Delete(w.waiting, at, at+1)
-		w.admit()
+	if at < 0 {
+		return <-a.admitted
 	}
-	return at < 0
+	w.waiting = slices.Delete(w.waiting, at, at+1)
+	w.admit()
+	return false
 }
+
+func (w *wideWindow) fits(parts int) bool { return w.inFlight+parts <= wideParts-w.withheld }
 
 func (w *wideWindow) leave(parts int) {
 	w.mu.Lock()
@@ -148,12 +160,15 @@ func (w *wideWindow) leave(parts int) {
 	w.admit()
 }
 
-// adapt halves the window after an attempt that was slow or had no answer in time, and lets a quick commit
-// add its parts. Other failures say nothing about the speed. The widest attempt always fits.
-func (w *wideWindow) adapt(parts int, took time.Duration, err error) {
+// adapt halves the window after an attempt that had no answer in time, or took over half of what its call allows
+// for one. A quick commit adds its parts. Other failures say nothing about the speed. The widest attempt always fits.
+func (w *wideWindow) adapt(parts int, took, allowed time.Duration, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if took > prepareTime/2 || errors.Is(err, errAborted) {
+	if err == nil || errors.Is(err, errAborted) {
+		w.recent = max(took, (w.recent+took)/2)
+	}
+	if took > allowed/2 || errors.Is(err, errAborted) {
 		w.withheld = wideParts - max((wideParts-w.withheld)/2, twophase.MaxParts)
 	} else if err == nil {
 		w.withheld = max(w.withheld-parts, 0)
@@ -162,9 +177,13 @@ func (w *wideWindow) adapt(parts int, took time.Duration, err error) {
 
 // admit starts the attempts that fit. The caller holds the lock.
 func (w *wideWindow) admit() {
-	for ; len(w.waiting) > 0 && w.inFlight+w.waiting[0].parts <= wideParts-w.withheld; w.waiting = w.waiting[1:] {
-		w.inFlight += w.waiting[0].parts
-		close(w.waiting[0].admitted)
+	for ; len(w.waiting) > 0 && w.fits(w.waiting[0].parts); w.waiting = w.waiting[1:] {
+		a := w.waiting[0]
+		hasTime := time.Until(a.until) > w.recent+w.recent/2
+		if hasTime {
+			w.inFlight += a.parts
+		}
+		a.admitted <- hasTime
 	}
 }
 
@@ -175,7 +194,7 @@ func (p *plan) enterWindow(ctx context.Context) (leave func(result error), ok bo
 		ok = w.enter(ctx, p.turns.lastStart(), len(p.shares))
 		began := time.Now()
 		return func(result error) {
-			w.adapt(len(p.shares), time.Since(began), result)
+			w.adapt(len(p.shares), time.Since(began), timeToPrepare(p.turns.retry.end.Sub(p.turns.began)), result)
 			w.leave(len(p.shares))
 		}, ok
 	}
