@@ -26,7 +26,8 @@ const loadHelp = `Load puts every key-value pair of a file. It detects these for
   csv      a header with the columns key and value; separated by , ; | or tab
   etcdctl  the output of: etcdctl get "" --prefix -w json
   consul   the output of: consul kv export
-  dynamodb {"Item":...} on each line, or the output of: aws dynamodb scan
+  dynamodb items in DynamoDB JSON: bare, in {"Item":...}, or in a scan's output,
+           a request of batch-write-item or a model of NoSQL Workbench
 
 Fields or columns named key64 and value64 hold base64. Any format may be
 compressed with gzip or bzip2, and be in UTF-8, or in UTF-16 with a byte order
@@ -61,7 +62,8 @@ DynamoDB's items go into a table that was created through a gateway, and its ind
 follow. DIR is a copy of a full or incremental export to S3 in DynamoDB JSON: the
 directory with manifest-summary.json. An incremental export also deletes items, and its
 files may be in ../data. Load also checks its counts and checksums.
-An item may have up to 32 MiB of text.
+Of a request or a model with several tables, load takes the one that --table names.
+An item, or a table of a request or a model, may have up to 32 MiB of text.
 
 A DynamoDB table takes any other format only with --raw. Each record must then be a row
 that a gateway has stored, as dump --raw writes it. It may come from another table with
@@ -192,7 +194,7 @@ func (a *app) load(cmd *cobra.Command, job *records.Job, c *client.Client, s sto
 	job.Note, job.Progress = a.notice, func(int64, int) {}
 	job.Options.Limits = func() (kv.Limits, error) { return s.Limits(ctx) }
 	if found != nil {
-		job.Options.Items = dynamoitems.Parser(found, in.name)
+		job.Options.Items, job.Options.ExpectItems = dynamoitems.Parser(found, in.name), !a.raw
 	}
 	r, err := a.openRecords(job, in.stream, found)
 	if err != nil {

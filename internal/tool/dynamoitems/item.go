@@ -52,8 +52,11 @@ func parseItem(raw []byte) (attr.Map, error) {
 	if err := input.CheckJSON(raw); err != nil {
 		return nil, err
 	}
-	strings, commas := countTokens(raw)
-	if commas > attr.MaxItemSize { // each element adds to the size, and takes far more memory than text
+	tokens := countTokens(raw)
+	if tokens.depth > maxJSONDepth {
+		return nil, plain(attr.ErrTooDeep)
+	}
+	if max(tokens.commas, tokens.containers) > attr.MaxItemSize { // each adds to the size, and takes far more memory than text
 		return nil, errTooLarge
 	}
 	var given attr.JSONMap
@@ -72,28 +75,43 @@ func parseItem(raw []byte) (attr.Map, error) {
 		return nil, plain(err)
 	case item.Size() > attr.MaxItemSize:
 		return nil, errTooLarge
-	case stringsIn(item) != strings:
+	case stringsIn(item) != tokens.strings:
 		return nil, errors.New("the item repeats a name, or has an unknown type or a stray null")
 	}
 	return item, nil
 }
 
-// countTokens counts the strings of valid JSON, and the commas between its values.
-func countTokens(raw []byte) (strings, commas int) {
-	inString := false
+// maxJSONDepth has the item, and a value with its list, map or set for each level.
+const maxJSONDepth = 1 + 2*attr.MaxDepth
+
+// tokenCounts describes valid JSON.
+type tokenCounts struct {
+	strings, commas int
+	containers      int // objects and arrays
+	depth           int // of the deepest
+}
+
+func countTokens(raw []byte) (n tokenCounts) {
+	inString, level := false, 0
 	for i := 0; i < len(raw); i++ {
 		switch c := raw[i]; {
 		case c == '\\':
 			i++
 		case c == '"':
 			if inString = !inString; inString {
-				strings++
+				n.strings++
 			}
-		case c == ',' && !inString:
-			commas++
+		case inString:
+		case c == ',':
+			n.commas++
+		case c == '{', c == '[':
+			level++
+			n.containers, n.depth = n.containers+1, max(n.depth, level)
+		case c == '}', c == ']':
+			level--
 		}
 	}
-	return strings, commas
+	return n
 }
 
 // stringsIn counts the strings in the JSON of a value, without its own type.

@@ -7,8 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
+	"strings"
+	"unicode/utf8"
 
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/tool/records"
 )
@@ -25,7 +29,7 @@ const (
 	scanPage   kind = "the output of a scan"
 )
 
-// kinds has the kind of object to which each field belongs.
+// kinds has the kind of object to which each field belongs. A bare item may have attributes with the same names.
 var kinds = map[string]kind{
 	"Item": itemLine,
 	"Keys": changeLine, "Metadata": changeLine, "NewImage": changeLine, "OldImage": changeLine,
@@ -36,17 +40,44 @@ var kinds = map[string]kind{
 // object is what has been read of a top-level object.
 type object struct {
 	line   int64
-	kind   kind
-	fields []string // their names; each is in kinds, and occurs once
+	fields []field // without the array of a scan's items
+	bytes  int     // of those, at most maxText
 
-	item, keys json.RawMessage
-	items      int64 // of a scan, so far
-	count      int64 // that a scan states
-	countLine  int64
-	continues  int64 // the line on which a scan says that it has a further page, or 0
+	isScan bool  // it has that array
+	items  int64 // in it, so far
 }
 
-func (o *object) has(field string) bool { return slices.Contains(o.fields, field) }
+// field is one of a top-level object.
+type field struct {
+	name  string
+	value json.RawMessage
+	line  int64 // on which it ends
+}
+
+// maxFields is the most attributes that an item can have.
+const maxFields = attr.MaxItemSize / 2
+
+// get returns the zero field if there is none with the name.
+func (o *object) get(name string) field {
+	if i := slices.IndexFunc(o.fields, func(f field) bool { return f.name == name }); i >= 0 {
+		return o.fields[i]
+	}
+	return field{}
+}
+
+// text returns the object as JSON.
+func (o *object) text() []byte {
+	text := make([]byte, 0, o.bytes+2)
+	for _, f := range o.fields {
+		name, _ := json.Marshal(f.name) // a string has an encoding
+		text = append(append(append(append(text, ','), name...), ':'), f.value...)
+	}
+	text[0] = '{'
+	return append(text, '}')
+}
+
+// typedKey matches the value of a key attribute. No field of an envelope has that form.
+var typedKey = regexp.MustCompile(`^\{\s*"[SNB]"\s*:\s*"`)
 
 // parser reads a sequence of top-level objects, which may be in arrays. It holds only one item at a time.
 type parser struct {
@@ -58,6 +89,8 @@ type parser struct {
 	inArray, inItems bool
 	object           *object // nil between two
 	unfinished       int64   // the line of the last page of a scan if that continues, or 0
+	pending          []write // the rest of the last request or model
+	pendingLine      int64
 }
 
 // Parser returns the records.Options.Items for a table and the name of a file. Its errors have that name, and the line.
@@ -103,6 +136,11 @@ func (p *parser) next() (records.Pair, int64, error) {
 // step reads one item, field or bracket. The pair's key is nil unless that has completed a record.
 // With an error, the line is 0 if the fault is where the decoder stands.
 func (p *parser) step() (pair records.Pair, line int64, err error) {
+	if len(p.pending) > 0 {
+		pair, err = p.pending[0].record(p.table)
+		p.pending = p.pending[1:]
+		return pair, p.pendingLine, records.Invalid(err)
+	}
 	more := p.in.More()
 	switch {
 	case p.inItems && more:
@@ -142,63 +180,106 @@ func (p *parser) field() error {
 		return err
 	}
 	name, _ := token.(string) // the decoder allows nothing else here
-	switch expected := cmp.Or(p.only, o.kind, kinds[name]); {
-	case kinds[name] == "":
-		return fmt.Errorf(`unknown field %.40q: expected {"Item":...}, or the JSON of "aws dynamodb scan" without --query`, name)
-	case kinds[name] != expected:
-		return fmt.Errorf("the field %q does not belong to %s", name, expected)
-	case o.has(name):
-		return fmt.Errorf("the field %q is given twice", name)
+	if strings.ContainsRune(name, utf8.RuneError) {
+		return fmt.Errorf(`the name %.40q may not be UTF-8: if it is, put its item into {"Item":...}`, name)
 	}
-	o.kind = kinds[name]
-	o.fields = append(o.fields, name)
-	if name == "Items" {
-		token, err := p.in.Token()
-		if p.inItems = token == json.Delim('['); err == nil && !p.inItems {
-			return errors.New(`"Items" is not an array`)
+	if name == "Items" && p.only == "" && p.in.More() && p.in.AtArray() {
+		if o.isScan {
+			return errors.New(`the field "Items" is given twice`)
 		}
+		o.isScan, p.inItems = true, true
+		_, err := p.in.Token()
 		return err
 	}
 	var raw json.RawMessage
 	if err := p.in.Decode(&raw); err != nil {
 		return err
 	}
-	switch name {
-	case "Item", "NewImage":
-		o.item = raw
-	case "Keys":
-		o.keys = raw
-	case "LastEvaluatedKey", "NextToken":
-		if string(raw) != "null" {
-			o.continues = p.in.Line()
-		}
-	case "Count":
-		o.countLine = p.in.Line()
-		if json.Unmarshal(raw, &o.count) != nil {
-			return errors.New(`"Count" is not an integer`)
-		}
+	o.fields = append(o.fields, field{name, raw, p.in.Line()})
+	if o.bytes += len(name) + len(raw); o.bytes > maxText || len(o.fields) > maxFields {
+		return errTooLarge
 	}
 	return nil
 }
 
+// endObject finds out what an object is from all its fields.
 func (p *parser) endObject() (pair records.Pair, line int64, err error) {
 	o := p.object
 	p.object = nil
-	if o.kind == scanPage {
-		p.unfinished = o.continues
+	if p.only == "" && !o.isScan && typedKey.Match(o.get(p.table.Key.Partition[0].Name).value) {
+		pair, err = write{item: o.text(), unique: true}.record(p.table)
+		return pair, o.line, records.Invalid(err)
 	}
-	switch {
-	case o.kind == itemLine:
-		pair, err = put(p.table, o.item)
-		pair.Unique = true
-	case o.kind == changeLine && o.has("Keys") && o.has("Metadata"):
-		pair, err = change(p.table, o.keys, o.item)
-	case o.kind == changeLine:
+	if p.only == "" && !o.isScan {
+		if tables := tablesOf(o); len(tables) > 0 {
+			p.pending, err = writesTo(p.table.Name, tables)
+			p.pendingLine = o.line
+			return pair, o.line, err
+		}
+	}
+	found, line, err := p.kindOf(o)
+	if err != nil {
+		return pair, line, err
+	}
+	switch keys := o.get("Keys").value; {
+	case o.isScan:
+		line, err = p.endScan(o)
+		return pair, line, err
+	case found == itemLine:
+		pair, err = write{item: o.get("Item").value, unique: true}.record(p.table)
+	case found == changeLine && keys != nil && o.get("Metadata").value != nil:
+		pair, err = change(p.table, keys, o.get("NewImage").value)
+	case found == changeLine:
 		err = errors.New(`a change needs "Keys" and "Metadata"`)
-	case o.has("Count") && o.count != o.items:
-		return pair, o.countLine, fmt.Errorf(`"Count" is %d, but the scan has %d items`, o.count, o.items)
-	case !o.has("Items"):
+	case o.get("Items").value != nil:
+		return pair, o.line, errors.New(`"Items" is not an array`)
+	case found == scanPage: // as from --select COUNT
+		return pair, o.line, errors.New(`the output of a scan has no "Items"`)
+	default:
 		err = errors.New(`the object has neither "Item" nor "Items"`)
 	}
 	return pair, o.line, records.Invalid(err)
+}
+
+// kindOf checks the names of an envelope's fields. Only a scan may have unknown ones, which scripts add when they save it.
+func (p *parser) kindOf(o *object) (found kind, line int64, _ error) {
+	if found = p.only; o.isScan {
+		found = scanPage
+	}
+	seen := map[string]bool{}
+	for _, f := range o.fields {
+		found = cmp.Or(found, kinds[f.name])
+		switch {
+		case kinds[f.name] == "" && o.isScan:
+			continue
+		case kinds[f.name] == "" && p.only != "":
+			return "", f.line, fmt.Errorf("unknown field %.40q", f.name)
+		case kinds[f.name] == "":
+			return "", o.line, fmt.Errorf("unknown field %.40q, and the object is no item, because it lacks the table's key with its type, as in %s",
+				f.name, ExampleKey(p.table))
+		case kinds[f.name] != found:
+			return "", f.line, fmt.Errorf("the field %q does not belong to %s", f.name, found)
+		case seen[f.name], o.isScan && f.name == "Items":
+			return "", f.line, fmt.Errorf("the field %q is given twice", f.name)
+		}
+		seen[f.name] = true
+	}
+	return found, 0, nil
+}
+
+func (p *parser) endScan(o *object) (line int64, _ error) {
+	p.unfinished = 0
+	for _, f := range []field{o.get("LastEvaluatedKey"), o.get("NextToken")} {
+		if f.value != nil && string(f.value) != "null" {
+			p.unfinished = f.line
+		}
+	}
+	stated, count := o.get("Count"), o.items
+	if stated.value != nil && json.Unmarshal(stated.value, &count) != nil {
+		return stated.line, errors.New(`"Count" is not an integer`)
+	}
+	if count != o.items {
+		return stated.line, fmt.Errorf(`"Count" is %d, but the scan has %d items`, count, o.items)
+	}
+	return o.line, nil
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -15,7 +16,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-var table = &schema.Table{Key: schema.Key{Partition: []schema.Attribute{{Name: "id", Type: attr.TypeString}}},
+var table = &schema.Table{Name: "shop", Key: schema.Key{Partition: []schema.Attribute{{Name: "id", Type: attr.TypeString}}},
 	Indexes: []schema.Index{{Name: "colours", Key: schema.Key{Partition: []schema.Attribute{{Name: "colour", Type: attr.TypeString}}}}}}
 
 func sample(t testing.TB, name string) string {
@@ -46,7 +47,7 @@ func dumpAll(r *records.Reader, out *bytes.Buffer) (string, error) {
 
 func parse(text string, format records.Format) (string, error) {
 	var out bytes.Buffer
-	r, err := records.Open(strings.NewReader(text), records.Options{Format: format, Items: Parser(table, "f")})
+	r, err := records.Open(strings.NewReader(text), records.Options{Format: format, Items: Parser(table, "f"), ExpectItems: true})
 	if err != nil {
 		return "", err
 	}
@@ -78,6 +79,30 @@ func TestFormatsAreDetected(t *testing.T) {
 	}
 }
 
+func TestItemsNeedNoEnvelope(t *testing.T) {
+	const putPen, deletePen = `{"PutRequest":{"Item":` + pen + `}}`, `{"DeleteRequest":{"Key":` + pen + `}}`
+	const lookalike = `{"Count":{"N":"1"},"Item":{"S":"a"},"Items":{"L":[]},"id":{"S":"pen"},"key":{"S":"b"}}`
+	for text, want := range map[string]string{
+		pen + "\n" + pen:                     penLine + penLine,
+		"[\n" + pen + ",\n" + pen + "]":      penLine + penLine,
+		lookalike:                            `{"Item":` + lookalike + "}\n",
+		`{"key":{"S":"b"},"id":{"S":"pen"}}`: `{"Item":{"id":{"S":"pen"},"key":{"S":"b"}}}` + "\n",
+		`{"TableName":"t","Items" : [` + pen + `],"ItemCount":1}`:                    penLine,
+		`{"other":[` + putPen + `],"shop":[` + putPen + "," + deletePen + `]}`:       penLine + "delete\n",
+		`{"RequestItems":{"shop":[` + putPen + `]},"ReturnConsumedCapacity":"NONE"}`: penLine,
+		`{"ModelName":"m","DataModel":[{"TableName":"other","TableData":[{}]},
+			{"TableName":"shop","TableData":[` + pen + `],"TableFacets":[{"TableData":[` + pen + `]}]}]}`: penLine + penLine,
+	} {
+		if got, err := parse(text, ""); got != want || err != nil {
+			t.Errorf("%s\ngives %s (%v), want %s", text, got, err, want)
+		}
+		p := Parser(table, "f")(iotest.OneByteReader(strings.NewReader(text)))
+		if _, _, err := p(); err != nil {
+			t.Errorf("%s\ngives %v if it arrives byte by byte", text, err)
+		}
+	}
+}
+
 func TestFaultsHaveTheirLine(t *testing.T) {
 	with := func(value string) string { return `{"Item":{"id":{"S":"a"},"v":` + value + "}}" }
 	for _, c := range []struct {
@@ -92,7 +117,15 @@ func TestFaultsHaveTheirLine(t *testing.T) {
 		{"{\"Items\":[\n" + pen + ",\n{\n}]}", "f:4: One or more parameter values were invalid: Missing the key id", true},
 		{`{"Items":[],"NextToken":"a"}` + penLine, "f:2: the scan is incomplete", false},
 		{`{"Items":{}}`, "not an array", false},
-		{pen, `f:2: unknown field "id"`, false},
+		{`{"id":"pen"}`, `f:2: unknown field "id", and the object is no item, because it lacks the table's key with its type, as in {"id":{"S":"..."}}`, false},
+		{`{"id":{"S":"pen"},"id":{"S":"ink"}}`, "repeats a name", true},
+		{`{"id":{"S":"pen"},"\ud800":{"S":"ink"}}`, "may not be UTF-8", false},
+		{`{"Count":3}`, `has no "Items"`, false},
+		{`{"Items":[],"Items":[]}`, "given twice", false},
+		{`{"other":[{"PutRequest":{"Item":` + pen + `}}]}`, `f:2: the object has items for "other", and none for table "shop"`, false},
+		{`{"shop":[{"Put":{}}]}`, `needs either "PutRequest"`, true},
+		{with(strings.Repeat(`{"L":[`, attr.MaxDepth) + `{"X":0}` + strings.Repeat("]}", attr.MaxDepth)), "Nesting", true},
+		{with(`{"L":[` + strings.Repeat(`{"L":[{"L":[{"X":0}]}]},`, attr.MaxItemSize/4) + `{}]}`), "larger than 400 KiB", true},
 		{`{"Item":` + pen + `,"Item":` + pen + `}`, "given twice", false},
 		{`{"Item":` + pen + `,"Keys":` + pen + `}`, "does not belong to an item", false},
 		{`"text"`, "f:2: expected an object", false},
@@ -137,6 +170,7 @@ func FuzzParser(f *testing.F) {
 	f.Add(sample(f, "items.jsonl"))
 	f.Add(`[{"Items":[` + pen + `],"Count":1,"NextToken":null}]`)
 	f.Add(`{` + stamp + `,"Keys":` + pen + `,"NewImage":` + pen + `}`)
+	f.Add(pen + `{"shop":[{"DeleteRequest":{"Key":` + pen + `}}]}{"ModelName":"","DataModel":[{"TableName":"shop","TableData":[` + pen + `]}]}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		// An element of 2 bytes becomes an attr.JSON of about 200 in a growing list. parseItem bounds their number.
 		allocs.Decoder(t, allocs.Limit{PerByte: 1024, Fixed: 1 << 20}, text, func(text string) {

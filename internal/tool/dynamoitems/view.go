@@ -122,6 +122,18 @@ func PartitionRows(table *schema.Table, text string) (kv.Interval, error) {
 	return rowsOfPartition(table, value)
 }
 
+// ItemRow is PartitionRows for the one item whose sort key has some Text too. The table must have a sort key.
+func ItemRow(table *schema.Table, partition, sort string) (_ kv.Interval, err error) {
+	key := attr.Map{}
+	for i, a := range table.Key.Attributes() {
+		if key[a.Name], err = parseScalar(a.Type, []string{partition, sort}[i]); err != nil {
+			return kv.Interval{}, fmt.Errorf("the key attribute %q %w", a.Name, err)
+		}
+	}
+	row, err := table.RowOfKey(key)
+	return kv.Key(row), plain(err)
+}
+
 func rowsOfPartition(table *schema.Table, value attr.Value) (kv.Interval, error) {
 	term := expr.KeyTerm{Attribute: table.Key.Partition[0].Name, Operator: expr.Equal, Values: []attr.Value{value}}
 	rows, err := schema.View{Table: table}.Query([]expr.KeyTerm{term})

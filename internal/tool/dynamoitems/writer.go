@@ -12,6 +12,8 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/async"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
@@ -38,6 +40,7 @@ type Writer struct {
 	to      Destination
 	store   *store.Store
 	table   *store.Table
+	budget  store.Budget
 	deleted atomic.Int64
 }
 
@@ -63,7 +66,27 @@ func (w *Writer) putAll(ctx context.Context, batch []kv.Put) []error {
 	return slices.Repeat([]error{w.write(ctx, batch)}, len(batch))
 }
 
+// write divides a batch whose items do not fit the budget.
 func (w *Writer) write(ctx context.Context, batch []kv.Put) error {
+	err := w.budget.Do(ctx, func(ctx context.Context) error { return w.writeAtOnce(ctx, batch) })
+	if !apierr.LacksMemory(err) || len(batch) == 1 {
+		return plain(err)
+	}
+	if err := w.write(ctx, batch[:len(batch)/2]); err != nil {
+		return err
+	}
+	return w.write(ctx, batch[len(batch)/2:])
+}
+
+func (w *Writer) writeAtOnce(ctx context.Context, batch []kv.Put) error {
+	var cost int
+	for _, record := range batch {
+		cost += attr.DecodeCost(record.Value)
+	}
+	held := memory.NewHold(ctx)
+	if err := held.Set(cost); err != nil {
+		return err
+	}
 	changes := make([]store.Change, len(batch))
 	var deletes int64
 	for i, record := range batch {
@@ -106,7 +129,7 @@ func (w *Writer) persist(ctx context.Context, changes []store.Change) error {
 	for {
 		err := w.store.Load(ctx, changes)
 		if !store.IsUnavailable(err) {
-			return plain(err)
+			return err
 		}
 		pause = flow.Backoff(pause, minBackoff, maxBackoff)
 		if !async.Sleep(ctx, pause/2+rand.N(pause/2)) {

@@ -24,6 +24,8 @@ var (
 	// An object that continues on the next line, or lines that end in CR alone.
 	objectsStart = regexp.MustCompile(`^\s*\{([^\r\n]*[\r\n]\s*[",}]|[^\r\n]*\r[^\n])`)
 	objectLine   = regexp.MustCompile(`^\s*\{\s*"(key|value)(64)?"\s*:.*\}\s*$`)
+	// An item may have an attribute "key" too, but that is an object.
+	pairStart = regexp.MustCompile(`^\{\s*"(key|value)(64)?"\s*:\s*"`)
 	// The first line of any JSON format.
 	jsonLine = regexp.MustCompile(`^(\[\s*)?(\{\s*(".*)?)?$`)
 )
@@ -48,6 +50,9 @@ func detect(text *bufio.Reader, o Options) (Format, csvLayout, error) {
 				return "", csvLayout{}, errors.New("the input is in Amazon Ion: export the table again with --export-format DYNAMODB_JSON")
 			}
 			hasJSON = hasJSON || jsonLine.Match(trimmed)
+			if first && o.ExpectItems && o.KeyField == "" && (trimmed[0] == '{' || trimmed[0] == '[') && !pairStart.Match(trimmed) {
+				return DynamoDB, csvLayout{}, nil
+			}
 			if !line.loneCR && objectLine.Match(trimmed) {
 				return JSONLines, csvLayout{}, nil
 			}

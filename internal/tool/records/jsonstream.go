@@ -31,7 +31,7 @@ func (s *JSONStream) RestartLimit() { s.limiter.Restart(s.InputOffset()) }
 func (s *JSONStream) AtArray() bool {
 	ahead, next := s.Buffered(), make([]byte, 1)
 	for {
-		if _, err := ahead.Read(next); err != nil || len(bytes.TrimSpace(next)) > 0 {
+		if _, err := ahead.Read(next); err != nil || len(bytes.TrimSpace(next)) > 0 && next[0] != ':' {
 			return err == nil && next[0] == '['
 		}
 	}

@@ -55,6 +55,8 @@ type Options struct {
 
 	// Items parses the format DynamoDB. It is nil unless the destination is a DynamoDB table.
 	Items func(text io.Reader) ParseFunc
+	// ExpectItems gives Items all JSON apart from the lines of a dump, because items need no envelope.
+	ExpectItems bool
 }
 
 // Validate refuses options that are unknown or contradict each other.

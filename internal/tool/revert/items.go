@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -16,9 +17,10 @@ import (
 
 // itemWriter writes the items of a DynamoDB table as a gateway does, so that the table's present indexes and its stream follow.
 type itemWriter struct {
-	store *store.Store
-	table *store.Table
-	now   time.Time // by the cluster's clock, when the run began
+	store  *store.Store
+	table  *store.Table
+	now    time.Time // by the cluster's clock, when the run began
+	budget store.Budget
 }
 
 func openItems(ctx context.Context, t *Target) (*itemWriter, error) {
@@ -32,7 +34,7 @@ func openItems(ctx context.Context, t *Target) (*itemWriter, error) {
 		return nil, err
 	}
 	now, err := holder.Now(ctx)
-	return &itemWriter{s, table, now}, err
+	return &itemWriter{store: s, table: table, now: now}, err
 }
 
 // checkSchemaFormat refuses a DynamoDB table of a newer release. It would pass for a plain table, whose rows
@@ -53,50 +55,53 @@ func (t *Target) checkSchemaFormat(ctx context.Context) error {
 	return nil
 }
 
+// decode reserves the item's memory until the budget's step ends.
+func (w *itemWriter) decode(ctx context.Context, row, value []byte) (attr.Map, error) {
+	held := memory.NewHold(ctx)
+	if err := held.Set(attr.DecodeCost(value)); err != nil {
+		return nil, err
+	}
+	return w.table.Schema.DecodeItem(row, value)
+}
+
 // oldItem returns nil if the item did not exist.
-func (w *itemWriter) oldItem(e *entry) (attr.Map, error) {
+func (w *itemWriter) oldItem(ctx context.Context, e *entry) (attr.Map, error) {
 	if e.Old == nil {
 		return nil, nil
 	}
-	return w.table.Schema.DecodeItem(e.Key, e.Old.Value)
+	return w.decode(ctx, e.Key, e.Old.Value)
 }
 
-func (w *itemWriter) presentItem(now *kv.KV) (attr.Map, error) {
-	if now == nil {
-		return nil, nil
-	}
-	return w.table.Schema.DecodeItem(now.Key, now.Value)
-}
-
-func (w *itemWriter) check(e *entry, now *kv.KV) Reason {
-	old, oldErr := w.oldItem(e)
-	present, presentErr := w.presentItem(now)
-	switch {
-	case oldErr != nil || presentErr != nil:
+func (w *itemWriter) check(ctx context.Context, e *entry, now *kv.KV) (reason Reason) {
+	err := w.budget.Do(ctx, func(ctx context.Context) error {
+		var present attr.Map
+		old, err := w.oldItem(ctx, e)
+		if err == nil && now != nil {
+			present, err = w.decode(ctx, now.Key, now.Value)
+		}
+		switch {
+		case err != nil, old == nil:
+		case w.table.Schema.HasExpired(old, w.now):
+			reason = Expired
+		case w.table.Schema.CheckIndexKeys(present, old) != nil:
+			reason = BadIndex
+		}
+		return err
+	})
+	if err != nil { // any two items fit the budget
 		return NotAnItem
-	case old == nil:
-		return ""
-	case w.table.Schema.HasExpired(old, w.now):
-		return Expired
-	case w.table.Schema.CheckIndexKeys(present, old) != nil:
-		return BadIndex
 	}
-	return ""
+	return reason
 }
 
 func (w *itemWriter) write(ctx context.Context, steps ...step) (Reason, error) {
-	changes := make([]store.Conditional, len(steps))
-	for i, s := range steps {
-		old, err := w.oldItem(s.entry)
-		if err != nil {
-			return "", err
-		}
-		restore := func(*schema.Table, attr.Map) (attr.Map, error) { return old, nil }
-		changes[i] = store.Conditional{Change: store.Change{Ref: store.Ref{Table: w.table, Row: s.Key}, Apply: restore}, If: s.condition}
-	}
-	outcome, err := w.store.WriteIf(ctx, changes...)
+	var outcome store.Outcome
+	err := w.budget.Do(ctx, func(ctx context.Context) (err error) {
+		outcome, err = w.restore(ctx, steps)
+		return err
+	})
 	switch {
-	case exceedsTransaction(err), apierr.Is(err, apierr.Validation): // the latter for store.MaxRoutes
+	case exceedsTransaction(err), apierr.Is(err, apierr.Validation): // the latter for store.MaxRoutes and the budget
 		return TooLarge, nil
 	case err != nil || outcome.Written:
 		return "", err
@@ -104,6 +109,19 @@ func (w *itemWriter) write(ctx context.Context, steps ...step) (Reason, error) {
 		return BadIndex, nil
 	}
 	return Changed, nil
+}
+
+func (w *itemWriter) restore(ctx context.Context, steps []step) (store.Outcome, error) {
+	changes := make([]store.Conditional, len(steps))
+	for i, s := range steps {
+		old, err := w.oldItem(ctx, s.entry)
+		if err != nil {
+			return store.Outcome{}, err
+		}
+		restore := func(*schema.Table, attr.Map) (attr.Map, error) { return old, nil }
+		changes[i] = store.Conditional{Change: store.Change{Ref: store.Ref{Table: w.table, Row: s.Key}, Apply: restore}, If: s.condition}
+	}
+	return w.store.WriteIf(ctx, changes...)
 }
 
 func (w *itemWriter) name(row []byte) []byte { return w.table.Schema.NameOfRow(row) }

@@ -13,7 +13,7 @@ import (
 // writer gives keys their old states.
 type writer interface {
 	// check returns why a key cannot go from its present pair, which may be nil, to its old state, or nothing.
-	check(e *entry, now *kv.KV) Reason
+	check(ctx context.Context, e *entry, now *kv.KV) Reason
 	// write takes all steps in one transaction, or none. It returns Changed if a condition fails, or another reason for which it was refused.
 	write(ctx context.Context, steps ...step) (Reason, error)
 	// name returns Result.Item.
@@ -132,7 +132,7 @@ func (r *runner) decide(ctx context.Context, e *entry, now sighting) (none kv.Co
 	if reason, err := r.checkLeases(ctx, e); reason != "" || err != nil {
 		return none, reason, err
 	}
-	if reason := r.writer.check(e, now.pair); reason != "" {
+	if reason := r.writer.check(ctx, e, now.pair); reason != "" {
 		return none, reason, nil
 	}
 	if now.untouched {
@@ -188,8 +188,8 @@ func isLockKey(key []byte, lease int64) bool {
 // keyWriter writes the keys of a keyspace, or of a table that is not DynamoDB's.
 type keyWriter struct{ rows rows }
 
-func (keyWriter) check(*entry, *kv.KV) Reason { return "" }
-func (keyWriter) name([]byte) []byte          { return nil }
+func (keyWriter) check(context.Context, *entry, *kv.KV) Reason { return "" }
+func (keyWriter) name([]byte) []byte                           { return nil }
 
 func (w keyWriter) write(ctx context.Context, steps ...step) (Reason, error) {
 	var txn kv.Txn
