@@ -61,7 +61,7 @@ func (c *connection) history(r *http.Request) (history, error) {
 	case errors.Is(err, kv.CodeMalformed): // the group is not upgraded yet
 		return x.walkVersions(r.Context(), at)
 	case errors.Is(err, kv.CodeCompacted):
-		return history{Key: show(x.key), Versions: []version{}, Compacted: true}, nil
+		return history{Key: x.showKey(), Versions: []version{}, Compacted: true}, nil
 	case err != nil:
 		return history{}, err
 	}
@@ -80,7 +80,7 @@ func (c *connection) writerNames(r *http.Request) map[kv.WriterKey]string {
 }
 
 func (x *reader) showHistory(reply kv.VersionsReply, names map[kv.WriterKey]string) history {
-	h := history{Key: show(x.key), Versions: []version{}, CompleteFrom: reply.CompleteFrom, Restored: reply.Generation}
+	h := history{Key: x.showKey(), Versions: []version{}, CompleteFrom: reply.CompleteFrom, Restored: reply.Generation}
 	for i, e := range reply.Events {
 		if i >= versionsPerPage && e.KV.Mod < reply.Events[i-1].KV.Mod {
 			break
@@ -112,7 +112,7 @@ func showWriter(w *kv.Writer, names map[kv.WriterKey]string) *writer {
 
 // walkVersions reads one put after another, back to the key's creation. It is for groups before protocol version 9.
 func (x *reader) walkVersions(ctx context.Context, at int64) (history, error) {
-	h := history{Key: show(x.key), Versions: []version{}}
+	h := history{Key: x.showKey(), Versions: []version{}}
 	for range versionsPerPage {
 		reply, _, err := x.holder.Range(ctx, kv.Range{Interval: kv.Interval{Key: x.key}, Revision: at})
 		h.Compacted = errors.Is(err, kv.CodeCompacted)
@@ -143,4 +143,14 @@ func (x *reader) showVersion(pair kv.KV) version {
 		v.Value = show(pair.Value)
 	}
 	return v
+}
+
+// showKey shows the key of an item in DynamoDB JSON. A deleted item has nothing else to show.
+func (x *reader) showKey() shown {
+	if x.items != nil {
+		if name := x.items.NameOfRow(x.key); name != nil {
+			return show(name)
+		}
+	}
+	return show(x.key)
 }

@@ -52,13 +52,19 @@ func showItem(table *schema.Table, row kv.KV, limits itemLimits) *item {
 	return x
 }
 
-// itemRows returns the rows of the items with a partition key, or of all items if that is empty.
-// Rows are ordered by a hash of that key, so it has no prefixes to search for.
-func itemRows(table *schema.Table, partition string) (kv.Interval, error) {
-	if partition == "" {
+// itemRows returns the rows of the items with a partition key and a sort key. An empty one stands for all.
+// Rows are ordered by a hash of the partition key, so it has no prefixes to search for.
+func itemRows(table *schema.Table, partition, sort string) (rows kv.Interval, err error) {
+	switch {
+	case partition == "" && sort == "":
 		return schema.Items, nil
+	case sort == "":
+		rows, err = dynamoitems.PartitionRows(table, partition)
+	case partition == "" || len(table.Key.Sort) == 0:
+		return rows, badRequest("a sort key needs a partition key, and a table that has both")
+	default:
+		rows, err = dynamoitems.ItemRow(table, partition, sort)
 	}
-	rows, err := dynamoitems.PartitionRows(table, partition)
 	if err != nil {
 		return kv.Interval{}, badRequest(err.Error())
 	}

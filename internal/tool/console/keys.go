@@ -96,13 +96,13 @@ func (c *connection) keys(r *http.Request) (keyPage, error) {
 	}
 	op := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, Limit: keysPerPage, KeysOnly: x.items == nil, NoCount: true}
 	if prefix := r.FormValue("prefix"); x.items != nil {
-		if op.Interval, err = itemRows(x.items, prefix); err != nil {
+		if op.Interval, err = itemRows(x.items, prefix, r.FormValue("sort")); err != nil {
 			return keyPage{}, err
 		}
 	} else if prefix != "" {
 		op.Interval = kv.Prefix([]byte(prefix))
 	}
-	if bytes.Compare(x.key, op.Key) > 0 {
+	if len(op.End) > 0 && bytes.Compare(x.key, op.Key) > 0 {
 		op.Key = x.key
 	}
 	reply, revision, err := x.page(r.Context(), op)

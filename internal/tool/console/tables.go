@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -130,6 +131,8 @@ type shardPage struct {
 	Shards []shardRow `json:"shards"` // by descending load, and then size
 	Total  int        `json:"total"`
 	Placed bool       `json:"placed"` // false: the shards have no Place, and include those that have split
+	// Complete is false if the shards come from a listing that lacks some groups.
+	Complete bool `json:"complete"`
 }
 
 type shardRow struct {
@@ -152,6 +155,9 @@ func (c *connection) shards(r *http.Request) (shardPage, error) {
 	}
 	wanted := address{r.FormValue("keyspace"), r.FormValue("table")}
 	at := slices.IndexFunc(ranked.rows, func(row datasetRow) bool { return row.Table && row.Address == wanted })
+	if at < 0 && !ranked.listing.complete {
+		return shardPage{}, errors.New("some groups do not answer, and the others do not list this table; see the view Groups")
+	}
 	if at < 0 {
 		return shardPage{}, badRequest("no group lists this table; it may have been deleted, or the console's client key may not read it")
 	}
@@ -172,5 +178,5 @@ func (c *connection) shards(r *http.Request) (shardPage, error) {
 		rows = append(rows, row)
 	}
 	slices.SortStableFunc(rows, func(a, b shardRow) int { return cmp.Or(cmp.Compare(b.Load, a.Load), cmp.Compare(b.Bytes, a.Bytes)) })
-	return shardPage{coverageOf(ranked.sources), table, firstOf(rows, maxListed), len(rows), placed}, nil
+	return shardPage{coverageOf(ranked.sources), table, firstOf(rows, maxListed), len(rows), placed, placed || ranked.listing.complete}, nil
 }

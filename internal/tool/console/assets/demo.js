@@ -45,10 +45,13 @@ export const clusterButtons = (liar) =>
     button("add", "", { primary: liar === undefined }),
     liar !== undefined && button("replace", liar, { primary: true, id: "remedy", label: `Replace node ${liar}` }));
 
+// showFailure keeps an error in view until the user dismisses it.
+export function showFailure(error) {
+  failure = error;
+  changed();
+}
+
 export function toast() {
-  const onclick = () => {
-    failure = "";
-    changed();
-  };
+  const onclick = () => showFailure("");
   return failure ? h("div.bad", h("p", prose(failure)), h("button", { onclick }, "Dismiss")) : progress && h("div.plain", progress);
 }

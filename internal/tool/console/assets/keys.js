@@ -1,9 +1,11 @@
 // The key browser.
 import { h } from "./dom.js";
 import { changed, query, refresh, request, route, state } from "./state.js";
-import { badge, bytes, count, empty, heading, link, loaded, table } from "./widgets.js";
+import { badge, bytes, clockTime, count, empty, heading, link, loaded, table } from "./widgets.js";
 
 const prefixHint = "If you may read only some keys, enter their prefix.";
+
+const maxEarlierPages = 20; // whose starts the URL keeps
 
 let receipt = {}; // the last that was asked for
 
@@ -11,30 +13,30 @@ let receipt = {}; // the last that was asked for
 export const mayBrowse = (d) => !state.viewer.login || (!d.table && d.address.keyspace === state.viewer.keyspace);
 
 export function keys() {
-  const { table: name = "", prefix = "", at = "", from = "", key } = route();
+  const { table: name = "", prefix = "", sort = "", at = "", from = "", back = "", key } = route();
   const source = { keyspace: route().keyspace || state.viewer.keyspace, table: name };
   // A page of a table reads from each of its shards, and the past does not change.
-  const listed = query("keys", { ...source, prefix, at, key: from }, { once: !!(name || at || source.keyspace.endsWith("/")) });
+  const listed = query("keys", { ...source, prefix, sort, at, key: from }, { once: !!(name || at || source.keyspace.endsWith("/")) });
   // Paging keeps the time to which an age has resolved.
   const pinned = listed?.value?.at ?? at;
-  const here = (changes) => link("keys", { ...source, prefix, at: pinned, from, ...changes });
+  const here = (changes) => link("keys", { ...source, prefix, sort, at: pinned, from, back, ...changes });
   const denied = listed?.status === 403 && state.viewer.user;
   const needsPrefix = denied && state.viewer.login && !prefix && !name && source.keyspace === state.viewer.keyspace;
   const itemKey = listed?.value?.item_key;
   return [
-    form(source, prefix, at, itemKey),
+    form(source, { prefix, sort, at }, itemKey),
     listed?.value?.at && h("p.advice.warn", { id: "past" }, "This is the past: the data as it was at ", h("b", pinned), ". ",
       listed.value.may_split && "That is before the last upgrade, so a transaction across shards can appear in part. ",
       h("a", { href: here({ at: "", ...(key && { key }) }) }, "Show the present")),
     h("div.halves",
-      h("section.card", { id: "key-list" }, needsPrefix ? empty("You may not list all keys", prefixHint) : loaded(listed, (page) => keyList(page, source, here)),
+      h("section.card", { id: "key-list" }, needsPrefix ? empty("You may not list all keys", prefixHint) : loaded(listed, (page) => keyList(page, listed.askedAt, source, here)),
         denied && !needsPrefix && !name && h("p.muted", prefixHint)),
       h("section.card", { id: "key-history" }, key ? keyHistory({ ...source, key }, at, here)
         : empty(itemKey ? "Select an item" : "Select a key", `Its ${itemKey ? "attributes" : "value"} and its earlier versions appear here.`))),
   ];
 }
 
-function form(source, prefix, at, itemKey) {
+function form(source, { prefix, sort, at }, itemKey) {
   const { login } = state.viewer;
   const onsubmit = (event) => {
     event.preventDefault();
@@ -48,6 +50,7 @@ function form(source, prefix, at, itemKey) {
     field("Keyspace", "keyspace", source.keyspace, { list: "keyspaces", readonly: login }),
     !login && field("Table", "table", source.table, { list: "table-names", placeholder: "none" }),
     field(itemKey ? `Partition key (${itemKey[0]})` : "Key prefix", "prefix", prefix, { placeholder: itemKey ? "all items" : "all keys" }),
+    (itemKey?.[1] || sort) && field(itemKey?.[1] ? `Sort key (${itemKey[1]})` : "Sort key", "sort", sort, { placeholder: "all items" }),
     field("At a past time", "at", at, { placeholder: "10m, or 2026-03-01T14:05:00Z" }),
     h("button.primary", "Browse"),
     options("keyspaces", largest.map((k) => k.address.keyspace)),
@@ -59,20 +62,37 @@ const shortcuts = (datasets) =>
   h("p.shortcuts", datasets.filter((k) => !k.name.endsWith("/tables")).slice(0, 12).sort((a, b) => a.name.localeCompare(b.name)).map((k) =>
     h("a", { href: link("keys", k.address), title: k.table && `a table in keyspace ${k.keyspace}` }, k.name, k.table && h("span.muted", " (table)"))));
 
-function keyList(page, source, here) {
-  const { prefix, from, key } = route();
-  const choose = (k, text) => h("a.key", { href: here({ key: k.id }), "aria-current": k.id === key }, text);
+// showHistory scrolls to the chosen key's card, which a long list may have left above or below the window.
+function showHistory() {
+  const card = document.getElementById("key-history");
+  const { top } = card.getBoundingClientRect();
+  if (top < 0 || top > innerHeight / 2) card.scrollIntoView({ block: "center" });
+}
+
+// pageLinks keeps the starts of the earlier pages in the URL, because a table can only be read forwards.
+function pageLinks(next, here) {
+  const { from, back } = route();
+  const earlier = back ? back.split(".") : [];
+  const pageAt = (start, before) => here({ from: start, back: before.slice(-maxEarlierPages).join(".") });
+  return h("p.shortcuts", from && h("a", { href: pageAt("", []) }, "First page"),
+    earlier.length > 0 && h("a", { id: "previous", href: pageAt(earlier.at(-1), earlier.slice(0, -1)) }, "Previous page"),
+    next && h("a", { href: pageAt(next, from ? [...earlier, from] : []) }, "Next page"));
+}
+
+function keyList(page, askedAt, source, here) {
+  const { prefix, key } = route();
+  const choose = (k, text) => h("a.key", { href: here({ key: k.id }), "aria-current": k.id === key, onclick: showHistory }, text);
   const noun = page.item_key ? "items" : "keys";
   const inTable = page.revision === "0";
   return [
-    heading(page.item_key ? "Items" : "Keys", `${!inTable ? `at revision ${page.revision}` : page.item_key ? "of a DynamoDB table, in scan order" : "of all shards"}, confirmed by a quorum`,
+    heading(page.item_key ? "Items" : "Keys", `${!inTable ? `at revision ${page.revision}` : page.item_key ? "of a DynamoDB table, in scan order" : "of all shards"}, confirmed by a quorum at ${clockTime(askedAt)}`,
       inTable && !page.at && h("button", { id: "refresh", onclick: () => refresh("keys", "history") }, "Refresh")),
     !page.keys.length ? empty(page.next ? `No ${noun} on this page` : `No ${noun}`, prefix && (page.item_key ? "Enter a whole partition key." : "Try a shorter prefix."))
       : page.item_key ? table([...page.item_key, "Other attributes"], page.keys.map((k) => itemRow(k, page.item_key.length, choose)))
         : table(["Key", inTable ? "Revision in its shard" : "Revision"], page.keys.map((k) => [choose(k, k.key.text), k.revision])),
     !page.keys.length && !inTable && !prefix && !page.next && !state.viewer.login && relatedTables(source.keyspace),
     page.skipped > 0 && h("p.muted", `This page leaves out ${count(page.skipped, "row")} without a valid item.`),
-    h("p.shortcuts", from && h("a", { href: here({ from: "" }) }, "First page"), page.next && h("a", { href: here({ from: page.next }) }, "Next page")),
+    pageLinks(page.next, here),
   ];
 }
 

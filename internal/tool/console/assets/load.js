@@ -77,7 +77,8 @@ function shards(page) {
     h("section.card.load", { id: "table" }, heading(`Table ${t.name}`, `in keyspace ${t.keyspace}`, browseLink(t), h("a", { href: "#tables" }, "All tables")),
       table(["Load/s", "Calls/s", "Busiest clients", "Size", "Stored in"], [[...rateCells(t, peak([t])), loadedBy(t), size(t.bytes), groupList(t.groups)]]),
       explanation()),
-    h("section.card.load", { id: "shards" }, heading("Shards", `${count(page.total, "shard")} · busiest first · each holds part of the keys${split ? " · when shard 3/0 splits, it becomes 3/00 and 3/01" : ""}`),
+    h("section.card.load", { id: "shards" }, heading("Shards", `${page.complete ? "" : "at least "}${count(page.total, "shard")} · busiest first · each holds part of the keys${split ? " · when shard 3/0 splits, it becomes 3/00 and 3/01" : ""}`),
+      !page.complete && h("p.advice.warn", "Some groups do not answer, so shards may be missing."),
       !page.placed && h("p.advice", "The console cannot read this table now, or with its key. So this list also has the shards that have split, which are almost empty."),
       table(["Shard", "Load/s", "Calls/s", "Size", "Group", "Internal name"], page.shards.map((s) =>
         [s.place || "–", ...rateCells(s, most), size(s.bytes), groupName(s.group), h("code.muted", s.keyspace)])),

@@ -1,4 +1,5 @@
 // The login of a console that serves other hosts.
+import { showFailure } from "./demo.js";
 import { h } from "./dom.js";
 import { changed, request, state } from "./state.js";
 import { prose } from "./widgets.js";
@@ -20,8 +21,7 @@ async function logIn(event) {
 async function logOut() {
   const { error } = await request("logout", {}, "POST");
   if (!error) return location.reload();
-  state.failure = error;
-  changed();
+  showFailure(`you may still be logged in, because the logout has failed: ${error}`);
 }
 
 export const loginForm = () =>

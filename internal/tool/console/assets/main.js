@@ -7,8 +7,8 @@ import { clients, tables } from "./load.js";
 import { loginForm, logoutButton } from "./login.js";
 import { nodes } from "./nodes.js";
 import { cluster, events } from "./records.js";
-import { route, startPolling, state, unavailable, unseen } from "./state.js";
-import { count, prose, sentence } from "./widgets.js";
+import { failure, oldSince, route, startPolling, state, unavailable, unseen } from "./state.js";
+import { clockTime, count, prose, sentence } from "./widgets.js";
 
 const clusterViews = { overview, nodes, groups, tables, clients, moves, events, cluster, evidence, keys };
 
@@ -27,7 +27,7 @@ function describeNodes(verdict) {
 
 // summary returns the banner's tone, title and text.
 function summary() {
-  if (state.failure) return ["bad", "Not connected", state.failure];
+  if (failure()) return ["bad", "Not connected", failure()];
   if (!state.health) return ["plain", "Checking the replicas…", "Each replica runs the same operations, and the console compares their answers."];
   const { nodes, settled, summary: lines } = state.health;
   const healthy = state.health.healthy && !state.health.down_nodes?.length; // the banner also warns of a node that no group needs
@@ -48,6 +48,7 @@ function summary() {
   const margin = Math.min(...groups.map((g) => g.can_lose));
   const liars = Math.min(...groups.map((g) => g.can_lie));
   const ofWhich = margin > liars ? `, of which ${liars} may lie` : "";
+  if (healthy && oldSince()) return ["warn", "Waiting for the replicas", "They were healthy at the last check, and the next one has not finished."];
   if (healthy && groups.some((g) => g.limits_clients)) return ["warn", "Limiting clients", "The replicas are healthy, but nodes make clients wait or refuse them. See `tagma doctor`."];
   if (healthy) {
     const size = `${count(nodes.length, "node")} in ${count(groups.length, "group")}.`;
@@ -59,6 +60,13 @@ function summary() {
   });
   if (exceeded) return ["bad", faults, `Group ${exceeded.group}: ${exceeded.advice}.`];
   return ["warn", faults, `Results are still correct. The ${groups.length > 1 ? "weakest " : ""}group tolerates ${margin ? count(margin, "more fault") : "no further fault"}${ofWhich}.${outlook}`];
+}
+
+// ageNotice stands above every view whose figures may not be the present ones.
+function ageNotice() {
+  if (oldSince()) return h("p.advice.warn", `These figures are old: they are from ${clockTime(oldSince())} or earlier.`);
+  const lost = state.health?.groups.some((g) => unavailable(g) || g.unconfirmed);
+  return lost && h("p.advice.warn", "Some figures are old: a group without a quorum cannot confirm its data or its load.");
 }
 
 // remedy tells the user of a read-only console what to do about a lying node.
@@ -73,6 +81,7 @@ function render() {
   if (state.needsLogin) {
     document.title = "Log in · Tagma";
     fill("banner");
+    fill("age");
     return fill("view", loginForm());
   }
   const { viewer, activity: a } = state;
@@ -82,14 +91,15 @@ function render() {
   const liars = nodesThatAre("lying");
   const counts = { evidence: liars.length, moves: a?.moves.length };
   const [tone, title, text] = summary();
-  const banner = !keysOnly || state.failure;
+  const banner = !keysOnly || failure();
   document.title = `${banner ? title : "Keys"} · Tagma`;
-  document.body.classList.toggle("outdated", !!state.failure);
+  document.body.classList.toggle("outdated", !!oldSince());
   fill("nav", Object.keys(views).map((name) =>
     h("a", { href: `#${name}`, "aria-current": name === current && "page" }, sentence(name), counts[name] > 0 && h("b", counts[name]))));
   fill("identity", a && [h("b", a.name), h("code", a.cluster), !a.demo && !viewer.login && h("span", "read-only")], viewer && [viewer.user && h("span", `user ${viewer.user}`), logoutButton()]);
   fill("banner", banner && h(`div.${tone}`, h("div", h("h1", title), h("p", prose(text)), a?.warning && h("p.muted", sentence(a.warning), "."),
     liars.length > 0 && a && !a.demo && remedy(liars[0])), clusterButtons(liars[0])));
+  fill("age", ageNotice());
   fill("view", (a || keysOnly) && views[current]());
   fill("toast", toast());
 }

@@ -4,13 +4,21 @@ import { percent, sum } from "./widgets.js";
 export const hashSpace = 2 ** 32;
 const chartMillis = 120_000;
 const maxEvents = 100;
+// With these, the page says within 10 s that its figures are old.
+const maxAgeMillis = 9000;
+const heartbeatMillis = 2000;
+const heartbeatTimeoutMillis = 5000;
+
+const noAnswer = "the console's process does not answer; check that `tagma console` or `tagma demo` still runs";
 
 export const state = {
   viewer: null, // who is logged in, and what they may see
   needsLogin: false,
   activity: null,
   health: null,
-  failure: "", // why the two above are outdated
+  failures: new Map(), // by path: why the last request of a poll has failed
+  askedAt: new Map(), // by path: when the requests began that have brought the two above
+  heardAt: Date.now(), // when the console's process last answered
   verdicts: new Map(), // by node ID: its worst replica
   samples: [],
   events: [], // newest first
@@ -19,6 +27,15 @@ export const state = {
 
 export const changed = () => dispatchEvent(new Event("statechange"));
 export const pause = (millis) => new Promise((resolve) => setTimeout(resolve, millis));
+
+// failure returns why the page is not connected, if it is not.
+export const failure = () => [...state.failures.values()].find(Boolean);
+
+// oldSince returns the time of the figures, if that is not recent. A request that hangs gives no error for a long time.
+export function oldSince() {
+  const oldest = Math.min(state.heardAt, ...state.askedAt.values());
+  return failure() || Date.now() - oldest > maxAgeMillis ? oldest : undefined;
+}
 
 export function route() {
   const [view, query] = location.hash.slice(1).split("?");
@@ -34,7 +51,7 @@ export async function request(path, parameters = {}, method = "GET", body = unde
     else if (response.status === 401) state.needsLogin = true;
     return response.ok ? { value: await response.json() } : { error: (await response.text()).trim(), status: response.status };
   } catch {
-    return { error: "the console's process does not answer; check that `tagma console` or `tagma demo` still runs" };
+    return { error: noAnswer };
   }
 }
 
@@ -50,12 +67,12 @@ export function query(path, parameters = {}, { once = false } = {}) {
   const q = queries.get(path);
   q.used = performance.now();
   if (q.expires <= performance.now()) {
-    const began = performance.now();
+    const [began, askedAt] = [performance.now(), Date.now()];
     q.expires = Infinity;
     request(path, parameters).then((result) => {
       const now = performance.now();
       const final = once && (result.value || result.status < 500);
-      Object.assign(q, { result, used: now, expires: final ? Infinity : now + Math.max(3000, now - began) });
+      Object.assign(q, { result: { ...result, askedAt }, used: now, expires: final ? Infinity : now + Math.max(3000, now - began) });
       changed();
     });
   }
@@ -71,23 +88,47 @@ export function refresh(...paths) {
 async function poll(path, interval, take) {
   for (; ; await pause(interval)) {
     if (document.hidden) continue;
+    const began = Date.now();
     const { value, error } = await request(path);
-    state.failure = error;
-    if (value) take(value);
+    state.failures.set(path, error);
+    if (value) take(value, began);
     changed();
   }
 }
 
+// watchProcess asks for a file, because that needs no answer from the cluster.
+async function watchProcess() {
+  for (; ; await pause(heartbeatMillis)) {
+    if (document.hidden) continue;
+    const answered = await fetch("icon.svg", { method: "HEAD", cache: "no-store", signal: AbortSignal.timeout(heartbeatTimeoutMillis) }).then(() => true, () => false);
+    if (answered) state.heardAt = Date.now();
+    state.failures.set("process", !answered && noAnswer);
+  }
+}
+
+// watchAge redraws the page when its figures become old, which no answer announces.
+async function watchAge() {
+  for (let shown; ; await pause(250)) {
+    const now = [oldSince(), failure()].join();
+    if (now !== shown) changed();
+    shown = now;
+  }
+}
+
 export async function startPolling() {
+  watchProcess();
+  watchAge();
   for (; ; await pause(1000)) {
     const { value, error } = await request("session");
-    Object.assign(state, { viewer: value, failure: error });
+    state.viewer = value;
+    state.failures.set("session", error);
     changed();
     if (state.needsLogin) return;
     if (value) break;
   }
   if (state.viewer.login) poll("session", 5000, (now) => now.cluster !== state.viewer.cluster && location.reload());
   if (!state.viewer.cluster) return;
+  state.askedAt.set("activity", Date.now()).set("health", Date.now());
   poll("activity", 1000, takeActivity);
   poll("health", 2000, takeHealth);
 }
@@ -99,13 +140,15 @@ function record(list, entry) {
 
 const note = (text, verdict) => record(state.events, { text, verdict });
 
-function takeActivity(now) {
+function takeActivity(now, askedAt) {
+  state.askedAt.set("activity", askedAt);
   const before = state.activity ?? now;
   if (before.cluster !== now.cluster) location.reload();
   state.activity = now;
   if ((now.measured || state.samples.length) && now.time !== state.samples.at(-1)?.time) {
     const total = (field) => (now.measured ? sum(now.groups, (g) => g[field]) : null);
-    const slowest = (field) => Math.max(...now.groups.map((g) => g[field])) / 1000 || null;
+    const lost = new Set(state.health?.groups.filter(unavailable).map((g) => g.group)); // their latencies are from before that
+    const slowest = (field) => Math.max(0, ...now.groups.filter((g) => !lost.has(g.group)).map((g) => g[field])) / 1000 || null;
     state.samples = state.samples.filter((s) => s.time > now.time - chartMillis);
     state.samples.push({ time: now.time, writes: total("writes"), reads: total("reads"), latency: slowest("p99_us"), p50: slowest("p50_us") });
   }
@@ -155,7 +198,8 @@ export const unseen = (g) => g.state === "unknown" || !!g.unconfirmed;
 // unavailable reports whether a group cannot order requests.
 export const unavailable = (g) => ["no quorum", "not answering", "states differ"].includes(g.state) && !unseen(g);
 
-function takeHealth(now) {
+function takeHealth(now, askedAt) {
+  state.askedAt.set("health", askedAt);
   const verdicts = new Map();
   for (const r of now.groups.flatMap((g) => g.replicas)) if (severity(r) > severity(verdicts.get(r.id))) verdicts.set(r.id, r);
   for (const l of now.liars) if (l.standing !== "alleged" && !verdicts.has(l.node)) verdicts.set(l.node, { id: l.node, verdict: "lying", reason: l.reason });

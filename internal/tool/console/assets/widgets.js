@@ -7,6 +7,7 @@ export const millis = (micros) => (micros ? `${number(micros / 1000)} ms` : "–
 export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
 export const sum = (list, of) => list.reduce((total, x) => total + of(x), 0);
 export const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+export const clockTime = (time) => new Date(time).toLocaleTimeString("en-GB");
 export const link = (view, parameters) => `#${view}?${new URLSearchParams(parameters)}`;
 // Groups avoid red, amber and green, which stand for health.
 export const groupColour = (id) => `hsl(${190 + ((38 + id * 71) % 115)} 48% ${[48, 36, 54][id % 3]}%)`;

@@ -124,7 +124,17 @@ func browseItems(d *demo, p *page) {
 	p.await("(e => e && (e.click(), true))([...document.querySelectorAll('#key-list a.key')].find(a => a.innerText === '2001'))")
 	p.seeEscaped("#key-history .item", oddKeyspace)
 	p.seeEscaped("#key-history .item", artist)
-	p.eval("document.forms[0].prefix.value = 'Nina'")
+	p.eval("(document.forms[0].prefix.value = 'Nina', document.forms[0].sort.value = '1966')")
+	p.click("form button")
+	p.see("#key-list", "No items")
+	p.eval("document.forms[0].sort.value = '1965'")
+	p.click("form button")
+	p.see("#key-list", "Pastel Blues")
+	p.click("#key-list a.key")
+	p.see("#key-history", "Pastel Blues")
+	p.await(`(r => (r.open('GET', 'api/history?' + location.hash.split('?')[1], false), r.send(),
+		JSON.parse(r.responseText).key.text === '{"Artist":{"S":"Nina"},"Year":{"N":"1965"}}'))(new XMLHttpRequest)`)
+	p.eval("document.forms[0].sort.value = ''")
 	p.click("form button")
 	p.await("/^Nina\\s+1965\\s+Title: Pastel Blues$/.test(document.querySelector('#key-list tbody')?.innerText.trim())")
 }
@@ -137,6 +147,14 @@ func browseATable(d *demo, p *page) {
 	p.see("#key-list", "order-0049")
 	p.click("#key-list .shortcuts a:last-child")
 	p.see("#key-list", "order-0099")
+	p.click("#key-list .shortcuts a:last-child")
+	p.see("#key-list", "order-0119")
+	p.click("#previous")
+	p.see("#key-list", "order-0099")
+	p.eval("scrollTo(0, document.body.scrollHeight)")
+	p.click("#key-list tr:last-child a.key")
+	p.see("#key-history", "placed")
+	p.await("(top => top >= 0 && top < innerHeight)(document.querySelector('#key-history').getBoundingClientRect().top)")
 
 	then := time.Now().Add(2 * time.Second).UTC().Format(time.RFC3339)
 	p.fetches(http.StatusOK, "keys?table=orders&at="+then) // it is refused until that time
