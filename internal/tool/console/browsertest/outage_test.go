@@ -44,7 +44,7 @@ func TestLostQuorumMakesFiguresOld(t *testing.T) {
 	p.seeOldFigures(time.Now())
 
 	p.goTo("tables", "keyspace", "default", "table", "unlisted")
-	p.see("#view", "some groups do not answer")
+	p.see("#view", "Some groups do not answer")
 	p.view("overview")
 	p.see("#banner", "No quorum")
 	p.see("#latency b", "–")
