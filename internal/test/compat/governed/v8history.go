@@ -15,7 +15,8 @@ import (
 func (g *replicas) noteHistory(keyspace string, age int64, revisions ...int64) {
 	op := kv.GetHistory{At: g.Wall/1000 - age, Revisions: revisions}
 	reply := g.in(keyspace, fmt.Sprint("history at ", op.At), op).Reply
-	g.Note("%s", strings.Replace(fmt.Sprintf("%+v", reply), " Final:<nil>", "", 1)) // a field that only version 9 fills
+	unset := strings.NewReplacer(" SplitMillis:[]", "", " Final:<nil>", "") // fields that only version 9 fills
+	g.Note("%s", unset.Replace(fmt.Sprintf("%+v", reply)))
 }
 
 // noteUnchanged records UnchangedSince for keys of the keyspace "default".
