@@ -147,7 +147,7 @@ func TestManyWideCallersCommitAsMuchAsOne(t *testing.T) {
 				running.Add(1)
 				defer running.Add(-1)
 				for done := time.Duration(0); done < cost; done += step / time.Duration(running.Load()) {
-					if time.Sleep(step); time.Now().After(until) {
+					if now := <-time.After(step); now.After(until) {
 						return errAborted
 					}
 				}

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"bytes"
-	"math"
 	"slices"
 )
 
@@ -12,9 +11,10 @@ import (
 // The caller may only read and write rows, must bound what it writes, and must call EndReads
 // on the copy before it uses e again.
 func (e *Engine) Overlay() *Engine {
+	o := Options{BufferBytes: int(^uint(0) >> 1)} // it never spills
 	return &Engine{
-		o:       Options{BufferBytes: int(^uint(0) >> 1)}, // it never spills
-		caches:  newRowCaches(math.MaxInt),
+		o:       o,
+		caches:  newRowCaches(o.BufferBytes),
 		backend: e.backend,
 		values:  e.values,
 		base:    e,
