@@ -214,7 +214,7 @@ func (b *Bench) call(ctx context.Context, c Store, i int, began, end time.Time, 
 				return
 			}
 		}
-		if !start.Before(end) {
+		if k > 0 && !start.Before(end) { // a run without any operation would hide that all are refused
 			return
 		}
 		key := b.key(random.IntN(b.Keys))

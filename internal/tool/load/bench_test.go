@@ -87,3 +87,10 @@ func TestCPUSeconds(t *testing.T) {
 		t.Error("no process, and yet a figure")
 	}
 }
+
+func TestShortestBenchReportsARefusal(t *testing.T) {
+	b := Bench{Workload: "put", Callers: 1, Keys: 1, Seconds: 1e-12}
+	if _, err := b.Run(t.Context(), &revokedStore{used: true}, nil, func(int64, int) {}); !errors.Is(err, client.ErrDenied) {
+		t.Errorf("got %v", err)
+	}
+}
