@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 func TestWrongNamesDisplaceOnlyEachOther(t *testing.T) {
@@ -19,6 +21,7 @@ func TestWrongNamesDisplaceOnlyEachOther(t *testing.T) {
 		r.round()
 	}
 	waiting, withData, frequent := use("waiting"), use("with data"), use("frequent")
+	waiting.hand(&Call{Op: []byte("op"), deadline: message.Ticks(time.Hour / Tick), done: make(chan Outcome, 1)}) // no node answers it
 	withData.Fresh.Saw(EmptyRevision + 1)
 	finish(withData)
 	finish(frequent)
