@@ -33,8 +33,8 @@ func (a *app) openRecords(job *records.Job, in io.Reader, found *schema.Table) (
 	if _, err := r.Next(); err == io.EOF { // an empty input has no format
 		return records.NewReader(records.DynamoDB, func() (records.Pair, int64, error) { return records.Pair{}, 0, io.EOF }), nil
 	}
-	return nil, advice.Refuse("give items in DynamoDB JSON, such as "+dynamoitems.ExampleKey(found)+"; only for the rows that dump --raw writes, add --raw",
-		"table %q is a DynamoDB table, and the input has no items, because its values lack their types; nothing was loaded", a.table)
+	return nil, advice.Refuse("give items whose values have their types, such as "+dynamoitems.ExampleKey(found)+"; only for the rows that dump --raw writes, add --raw",
+		"table %q is a DynamoDB table, and the input does not begin with JSON that has items; nothing was loaded", a.table)
 }
 
 // recordAdapter returns what converts and checks each record of a load, or nil if the store has no DynamoDB schema.
