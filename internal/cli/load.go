@@ -62,8 +62,8 @@ DynamoDB's items go into a table that was created through a gateway, and its ind
 follow. DIR is a copy of a full or incremental export to S3 in DynamoDB JSON: the
 directory with manifest-summary.json. An incremental export also deletes items, and its
 files may be in ../data. Load also checks its counts and checksums.
-Of a request or a model with several tables, load takes the one that --table names.
-An item, or a table of a request or a model, may have up to 32 MiB of text.
+If a request or a model has several tables, load reads only the one that --table names.
+An item, a request or a model may have up to 32 MiB of text.
 
 A DynamoDB table takes any other format only with --raw. Each record must then be a row
 that a gateway has stored, as dump --raw writes it. It may come from another table with

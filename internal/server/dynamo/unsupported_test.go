@@ -52,6 +52,7 @@ func TestPointInTimeRecoverySetsTheHistory(t *testing.T) {
 		{0, "false", `"DISABLED"}`, 90 * day},
 		{day, "true", `"ENABLED","RecoveryPeriodInDays":35}`, 35 * day},
 		{day, "", `"DISABLED"}`, day},
+		{10 * day, "false", `"DISABLED"}`, 10 * day},
 	} {
 		if step.operatorSets != 0 {
 			g.must(g.table().SetHistory(t.Context(), step.operatorSets))

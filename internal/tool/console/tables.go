@@ -156,7 +156,7 @@ func (c *connection) shards(r *http.Request) (shardPage, error) {
 	wanted := address{r.FormValue("keyspace"), r.FormValue("table")}
 	at := slices.IndexFunc(ranked.rows, func(row datasetRow) bool { return row.Table && row.Address == wanted })
 	if at < 0 && !ranked.listing.complete {
-		return shardPage{}, errors.New("some groups do not answer, and the others do not list this table; see the view Groups")
+		return shardPage{}, errors.New("some groups do not answer, or the console's client key may not read this table; see the view Groups")
 	}
 	if at < 0 {
 		return shardPage{}, badRequest("no group lists this table; it may have been deleted, or the console's client key may not read it")

@@ -149,8 +149,7 @@ func (p *parser) step() (pair records.Pair, line int64, err error) {
 			return pair, 0, err
 		}
 		p.object.items++
-		pair, err = put(p.table, raw)
-		pair.Unique = true
+		pair, err = write{item: raw}.record(p.table)
 		return pair, p.in.Line() - int64(bytes.Count(raw, []byte("\n"))), records.Invalid(err)
 	case p.object != nil && more:
 		return pair, 0, p.field()
@@ -207,7 +206,7 @@ func (p *parser) endObject() (pair records.Pair, line int64, err error) {
 	o := p.object
 	p.object = nil
 	if p.only == "" && !o.isScan && typedKey.Match(o.get(p.table.Key.Partition[0].Name).value) {
-		pair, err = write{item: o.text(), unique: true}.record(p.table)
+		pair, err = write{item: o.text()}.record(p.table)
 		return pair, o.line, records.Invalid(err)
 	}
 	if p.only == "" && !o.isScan {
@@ -226,7 +225,7 @@ func (p *parser) endObject() (pair records.Pair, line int64, err error) {
 		line, err = p.endScan(o)
 		return pair, line, err
 	case found == itemLine:
-		pair, err = write{item: o.get("Item").value, unique: true}.record(p.table)
+		pair, err = write{item: o.get("Item").value}.record(p.table)
 	case found == changeLine && keys != nil && o.get("Metadata").value != nil:
 		pair, err = change(p.table, keys, o.get("NewImage").value)
 	case found == changeLine:

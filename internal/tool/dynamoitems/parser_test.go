@@ -103,6 +103,14 @@ func TestItemsNeedNoEnvelope(t *testing.T) {
 	}
 }
 
+// If a table lacks the sort key of a file's items, they would replace each other unnoticed.
+func TestPutsOfARequestMustHaveDifferentKeys(t *testing.T) {
+	pair, _, err := Parser(table, "f")(strings.NewReader(`{"shop":[{"PutRequest":{"Item":` + pen + `}}]}`))()
+	if err != nil || !pair.Unique {
+		t.Errorf("the put is %+v (%v)", pair, err)
+	}
+}
+
 func TestFaultsHaveTheirLine(t *testing.T) {
 	with := func(value string) string { return `{"Item":{"id":{"S":"a"},"v":` + value + "}}" }
 	for _, c := range []struct {

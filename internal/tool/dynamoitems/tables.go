@@ -16,10 +16,7 @@ import (
 // A request of BatchWriteItem and a model of NoSQL Workbench name their tables, and are small enough to be decoded whole.
 
 // write is a record in JSON. It has an item to put, or else a key to delete.
-type write struct {
-	item, key json.RawMessage
-	unique    bool // see records.Pair
-}
+type write struct{ item, key json.RawMessage }
 
 func (w write) record(table *schema.Table) (pair records.Pair, err error) {
 	switch {
@@ -29,7 +26,7 @@ func (w write) record(table *schema.Table) (pair records.Pair, err error) {
 		return change(table, w.key, nil)
 	}
 	pair, err = put(table, w.item)
-	pair.Unique = w.unique
+	pair.Unique = true
 	return pair, err
 }
 
@@ -80,7 +77,7 @@ func tablesOfModel(text []byte) map[string][]write {
 		}
 		writes := tables[t.TableName]
 		for _, item := range items {
-			writes = append(writes, write{item: item, unique: true})
+			writes = append(writes, write{item: item})
 		}
 		tables[t.TableName] = writes
 	}

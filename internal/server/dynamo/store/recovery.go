@@ -29,15 +29,18 @@ func (s *Store) RecoveryDays(ctx context.Context, name string) (int64, error) {
 // a period that an operator has set for the table. If it fails, a repetition completes it.
 func (s *Store) SetRecoveryDays(ctx context.Context, name string, days int64) error {
 	t, err := s.Present(ctx, name)
-	if err != nil || days == 0 && t.Schema.RecoveryDays == 0 {
+	if err != nil {
 		return err
+	}
+	if days == 0 && t.Schema.RecoveryDays == 0 {
+		return nil
 	}
 	h, err := t.rows.History(ctx)
 	if err != nil {
 		return err
 	}
 	period, own := time.Duration(days)*day, time.Duration(t.Schema.RecoveryDays)*day
-	if h.Period <= max(period, own) {
+	if h.Period <= period || h.Period == own {
 		if err := t.rows.SetHistory(ctx, period); err != nil {
 			return err
 		}
