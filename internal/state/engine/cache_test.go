@@ -92,3 +92,50 @@ func TestRowCachesShareOneLimit(t *testing.T) {
 		t.Error("an unused row has outlasted two generations")
 	}
 }
+
+// The shortcut to the last row must not keep that row from being promoted when another cache ends a generation.
+func TestRowReadRepeatedlyStaysCached(t *testing.T) {
+	all := newRowCaches(32 << 10)
+	c, hot := all.of(0), []byte("hot")
+	c.add(hot, new(cachedRow))
+	for range 3 {
+		all.grow(all.limit + 1)
+		c.get(hot)
+	}
+	if c.add([]byte("other"), new(cachedRow)); c.get(hot) == nil {
+		t.Error("a row that was read in every generation was evicted")
+	}
+}
+
+func TestCachesCountRowsThatGrow(t *testing.T) {
+	all := newRowCaches(32 << 10)
+	c, key, value := all.of(0), []byte("key"), make([]byte, 100)
+	c.add(key, new(cachedRow))
+	before := all.size
+	if c.wrote(key, value, Set); all.size-before != len(key)+len(value) {
+		t.Errorf("a row of %d bytes counts as %d", len(key)+len(value), all.size-before)
+	}
+}
+
+func TestReadsWithoutACacheEvictNoRow(t *testing.T) {
+	all := newRowCaches(32 << 10)
+	key := []byte("key")
+	for rest := range maxCaches {
+		all.of(rest).add(key, new(cachedRow))
+	}
+	for range 3 * all.limit / entryOverhead {
+		all.of(maxCaches).add(key, new(cachedRow))
+	}
+	if all.of(0).get(key) == nil {
+		t.Error("answers that no cache keeps have evicted one that was kept")
+	}
+}
+
+func TestCachesFollowBufferBytes(t *testing.T) {
+	r := must(start(t, nil, Options{Store: storage.NewMemRows(), BufferBytes: 128 << 10}))
+	for _, size := range []int{32 << 10, 0, 1 << 20} {
+		if r.SetBufferBytes(size); r.caches.limit != newRowCaches(size).limit {
+			t.Errorf("a change to %d bytes gives the caches %d, want %d", size, r.caches.limit, newRowCaches(size).limit)
+		}
+	}
+}

@@ -379,6 +379,15 @@ func TestDrainStopsOnlyNewPartsAndIsBounded(t *testing.T) {
 	k.prepare(Accepted, fresh(), true)
 }
 
+// Only a decoded manifest may remember its hash.
+func TestIDFollowsChangesToABuiltManifest(t *testing.T) {
+	m := manifest(1, "a", "b")
+	before := m.ID()
+	if m.Nonce[0]++; m.ID() == before {
+		t.Error("a new nonce leaves the ID as it was")
+	}
+}
+
 func TestManifestsThatCouldNeverEndAreRefused(t *testing.T) {
 	many := manifest(1)
 	for i := range MaxParts {
