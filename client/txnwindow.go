@@ -23,6 +23,23 @@ const (
 	wideParts = twophase.MaxLinks / 2 / 4
 )
 
+// attemptTime is how long attempts have lately taken. It follows a longer one at once.
+//
+// In a long queue, each attempt would start just before its deadline, and fail after most of its work.
+// So one that has waited starts only if it has more time left than that.
+type attemptTime time.Duration
+
+// note ignores failures that say nothing about the speed.
+func (t *attemptTime) note(took time.Duration, result error) {
+	if result == nil || errors.Is(result, errAborted) {
+		*t = max(attemptTime(took), (*t+attemptTime(took))/2)
+	}
+}
+
+func (t attemptTime) fitsBefore(deadline time.Time) bool {
+	return time.Until(deadline) > time.Duration(t+t/2)
+}
+
 // attemptWindow is the flow control of a connection's attempts. Beyond twophase.MaxClientPrepared,
 // keyspaces would each refuse different transactions, which then abort after most of their work.
 type attemptWindow struct {
@@ -35,13 +52,20 @@ type attemptWindow struct {
 type lane struct {
 	keyspaces []string // ascending
 	inFlight  int
-	waiting   []chan struct{} // in order of arrival; each is closed when its attempt may start
+	recent    attemptTime
+	waiting   []*laneAttempt // in order of arrival; empty unless some are in flight
 }
 
-// enter waits until an attempt fits the window, but at most until a time. The attempt ends with leave.
-func (w *attemptWindow) enter(ctx context.Context, until time.Time, keyspaces []string) (leave func()) {
+type laneAttempt struct {
+	until    time.Time     // by which it must start
+	admitted chan struct{} // closed when it may
+}
+
+// enter waits until an attempt fits the window, and reports false if that is not by a time. An urgent
+// attempt does not wait. One that has entered ends with leave.
+func (w *attemptWindow) enter(ctx context.Context, until time.Time, keyspaces []string, urgent bool) (leave func(result error), ok bool) {
 	slices.Sort(keyspaces)
-	name, admitted := strings.Join(keyspaces, "\x00"), make(chan struct{})
+	name, a := strings.Join(keyspaces, "\x00"), &laneAttempt{until, make(chan struct{})}
 	w.mu.Lock()
 	if w.lanes == nil {
 		w.inFlight, w.lanes = map[string]int{}, map[string]*lane{}
@@ -51,44 +75,73 @@ func (w *attemptWindow) enter(ctx context.Context, until time.Time, keyspaces []
 		l = &lane{keyspaces: keyspaces}
 		w.lanes[name] = l
 	}
-	l.waiting = append(l.waiting, admitted)
-	w.admit(l)
+	if urgent || len(l.waiting) == 0 && w.fits(l) {
+		w.start(l, a)
+	} else {
+		l.waiting = append(l.waiting, a)
+		w.admit(l)
+	}
 	w.mu.Unlock()
 	select {
-	case <-admitted:
+	case <-a.admitted:
 	case <-ctx.Done():
-		w.exceed(l, admitted)
 	case <-time.After(time.Until(until)):
-		w.exceed(l, admitted)
 	}
-	return func() {
+	if w.withdraw(l, a) {
+		return nil, false
+	}
+	began := time.Now()
+	return func(result error) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
+		l.recent.note(time.Since(began), result)
 		w.count(l, -1)
 		w.admit(l)
 		if l.inFlight == 0 {
 			delete(w.lanes, name)
 		}
-	}
+	}, true
 }
 
-// exceed starts an attempt that cannot wait any longer.
-func (w *attemptWindow) exceed(l *lane, admitted chan struct{}) {
+// withdraw takes an attempt out of the queue, and reports false if it has been admitted.
+func (w *attemptWindow) withdraw(l *lane, a *laneAttempt) bool {
+	select {
+	case <-a.admitted:
+		return false
+	default:
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if i := slices.Index(l.waiting, admitted); i >= 0 {
+	i := slices.Index(l.waiting, a)
+	if i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
-		w.count(l, 1)
+	}
+	return i >= 0
+}
+
+// admit starts a lane's attempts that fit, and have the time. The others stay, because the attempts before them
+// may only have met a pause. The newest finds that out. The caller holds the lock, as for the methods below.
+func (w *attemptWindow) admit(l *lane) {
+	for len(l.waiting) > 0 && w.fits(l) {
+		i := slices.IndexFunc(l.waiting, func(a *laneAttempt) bool { return l.recent.fitsBefore(a.until) })
+		if i < 0 && l.inFlight > 0 {
+			return
+		} else if i < 0 {
+			i = len(l.waiting) - 1
+		}
+		w.start(l, l.waiting[i])
+		l.waiting = slices.Delete(l.waiting, i, i+1)
 	}
 }
 
-// admit starts a lane's attempts that fit. The caller holds the lock, as for count.
-func (w *attemptWindow) admit(l *lane) {
+func (w *attemptWindow) fits(l *lane) bool {
 	full := func(keyspace string) bool { return w.inFlight[keyspace] >= keyspaceWindow }
-	for ; len(l.waiting) > 0 && (l.inFlight < laneWindow || !slices.ContainsFunc(l.keyspaces, full)); l.waiting = l.waiting[1:] {
-		w.count(l, 1)
-		close(l.waiting[0])
-	}
+	return l.inFlight < laneWindow || !slices.ContainsFunc(l.keyspaces, full)
+}
+
+func (w *attemptWindow) start(l *lane, a *laneAttempt) {
+	w.count(l, 1)
+	close(a.admitted)
 }
 
 func (w *attemptWindow) count(l *lane, change int) {
@@ -106,14 +159,11 @@ func (w *attemptWindow) count(l *lane, change int) {
 //
 // A slow cluster may need more than prepareTime for a full window. All its attempts would then be aborted
 // together, and so would their retries. The window therefore shrinks while attempts take long.
-//
-// In a long queue, each attempt would start just before its deadline, and fail after most of its work. So one
-// that has waited starts only if it has more time left than recent attempts have taken, and is otherwise refused.
 type wideWindow struct {
 	mu       sync.Mutex
 	inFlight int            // parts
 	withheld int            // by how many parts the window is smaller than wideParts
-	recent   time.Duration  // that attempts have lately taken; it follows a longer one at once
+	recent   attemptTime    // a waiting attempt that has less time is refused
 	waiting  []*wideAttempt // in order of arrival
 }
 
@@ -165,9 +215,7 @@ func (w *wideWindow) leave(parts int) {
 func (w *wideWindow) adapt(parts int, took, allowed time.Duration, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if err == nil || errors.Is(err, errAborted) {
-		w.recent = max(took, (w.recent+took)/2)
-	}
+	w.recent.note(took, err)
 	if took > allowed/2 || errors.Is(err, errAborted) {
 		w.withheld = wideParts - max((wideParts-w.withheld)/2, twophase.MaxParts)
 	} else if err == nil {
@@ -179,7 +227,7 @@ func (w *wideWindow) adapt(parts int, took, allowed time.Duration, err error) {
 func (w *wideWindow) admit() {
 	for ; len(w.waiting) > 0 && w.fits(w.waiting[0].parts); w.waiting = w.waiting[1:] {
 		a := w.waiting[0]
-		hasTime := time.Until(a.until) > w.recent+w.recent/2
+		hasTime := w.recent.fitsBefore(a.until)
 		if hasTime {
 			w.inFlight += a.parts
 		}
@@ -187,8 +235,8 @@ func (w *wideWindow) admit() {
 	}
 }
 
-// enterWindow waits until the plan's next attempt fits its window. Only a wide one may fail to get in,
-// because it would have no chance in the time that is then left.
+// enterWindow waits until the plan's next attempt fits its window. It reports false if the attempt
+// would have no chance in the time that is then left.
 func (p *plan) enterWindow(ctx context.Context) (leave func(result error), ok bool) {
 	if w := &p.turns.state.wide; p.wide() {
 		ok = w.enter(ctx, p.turns.lastStart(), len(p.shares))
@@ -198,13 +246,10 @@ func (p *plan) enterWindow(ctx context.Context) (leave func(result error), ok bo
 			w.leave(len(p.shares))
 		}, ok
 	}
-	keyspaces, until := make([]string, len(p.shares)), p.turns.lastStart()
+	keyspaces := make([]string, len(p.shares))
 	for i, s := range p.shares {
 		keyspaces[i] = s.keyspace()
 	}
-	if len(p.turns.places) > 0 { // others wait for its turn to end
-		until = time.Now()
-	}
-	leaveLane := p.turns.state.window.enter(ctx, until, keyspaces)
-	return func(error) { leaveLane() }, true
+	othersWait := len(p.turns.places) > 0 // for its turn to end
+	return p.turns.state.window.enter(ctx, p.turns.lastStart(), keyspaces, othersWait)
 }
