@@ -176,8 +176,8 @@ func (*Service) Grows(op []byte) bool { return !isKind(op, opQuery, opShrinking,
 // Tells implements [machine.Saver].
 func (*Service) Tells(op []byte) bool { return isKind(op, opQuery, opShrinking, opSettle) }
 
-// PromisesEvents reports whether [Service.KeepEvents] applies. If not, replicas drop the oldest events
-// at the keyspace's own quota, provided that this makes room for a call.
+// PromisesEvents reports whether [Service.KeepEvents] applies. If not, replicas of protocol version 8
+// drop the oldest events at the keyspace's own quota, provided that this makes room for a call.
 func (s *Service) PromisesEvents(rows machine.Rows) bool {
 	return s.retention.at("", machine.MachineVersionOf(rows)) != 0
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -121,33 +120,9 @@ func TestEventsStayAtASharedQuota(t *testing.T) {
 	n.refusesCallsAndKeepsEvents()
 }
 
-func TestPromisedEventsStayAtAQuota(t *testing.T) {
+func TestEventsStayAtAQuota(t *testing.T) {
 	t.Parallel()
-	s := service.New("news")
-	s.KeepEvents(24 * time.Hour)
-	n := startNewsroom(t, s, "64KiB")
+	n := startNewsroom(t, service.New("news"), "64KiB")
 	n.call(reportNews, 1000)
 	n.refusesCallsAndKeepsEvents()
-}
-
-func TestEventsStayUnlessTheyMakeRoom(t *testing.T) {
-	t.Parallel()
-	n := startNewsroom(t, service.New("news"), "64KiB")
-	n.call(reportNews, 100)
-	n.call(fileNews, 64)
-	n.refusesCallsAndKeepsEvents()
-}
-
-// An event takes about 130 bytes, so about 500 fit.
-func TestOnlyTheExcessOfEventsGivesWay(t *testing.T) {
-	t.Parallel()
-	n := startNewsroom(t, service.New("news"), "64KiB")
-	n.call(reportNews, 1200)
-	n.call(reportNews, 1)
-	if _, lost := errors.AsType[*client.EventsLostError](n.follow(650)); !lost {
-		t.Error("more events are left than the quota has room for")
-	}
-	if err := n.follow(730); err != nil {
-		t.Errorf("a follower of the events that fit gets %v", err)
-	}
 }

@@ -64,8 +64,8 @@ func (s *Service) Since(version int) *Service {
 }
 
 // KeepEvents sets for how long events are kept at least, and so how far a follower may fall behind. The
-// default is 24 hours, or until the keyspace needs their space at its own quota. With KeepEvents, calls
-// are refused at that quota instead. Like a handler, the time may change only with a new version.
+// default is 24 hours. Events count towards a quota, at which calls are refused until some expire.
+// Like a handler, the time may change only with a new version.
 func (s *Service) KeepEvents(d time.Duration) {
 	if d < time.Millisecond {
 		panic(fmt.Sprintf("service: events cannot be kept for only %v", d))

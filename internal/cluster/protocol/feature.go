@@ -137,6 +137,8 @@ const (
 	KeyspaceTimes                                     // all parts of a transaction date their writes with the same time
 	Permanence                                        // a permanent keyspace keeps all its history
 	SplitTimes                                        // a shard records when each of its ancestors split
+	ShortOperations                                   // one operation passes few enough rows not to hold up other keyspaces
+	RetainedEvents                                    // a service's events stay for their retention, also at a quota
 )
 
 // Since returns the first version that has the feature.

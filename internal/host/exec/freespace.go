@@ -1,7 +1,7 @@
 package exec
 
-// A service that emits an event for each call would fill its quota, and then refuse calls until the
-// events expire. So its oldest events give way. But followers need them, so they go only if that helps:
+// Followers need a service's events, so at a quota the service refuses calls until they expire. Only
+// protocols 7 and 8 let the oldest events give way instead. Under protocol 8 they go if that helps:
 //
 //   - The keyspace is at its own quota. A shared one stays reached, whatever a slot deletes.
 //   - Their bytes bring the keyspace below that quota, so that the operation runs.
@@ -39,7 +39,7 @@ type eventKeeper interface {
 func freeSpace(m machine.Machine, rows *scoped, call machine.Call) {
 	u, quota := rows.usage, call.Limits.QuotaBytes
 	atOwnQuota := quota > 0 && u.bytes >= quota
-	if u.purging || !u.blocked && !atOwnQuota {
+	if u.purging || !u.blocked && !atOwnQuota || rows.t.has(protocol.RetainedEvents) {
 		return
 	}
 	if !rows.t.has(protocol.KeptEvents) {
