@@ -31,6 +31,10 @@ func (c *Client) ExecuteAll(ctx context.Context, op kv.Op, received func(bytes i
 		result, err = c.Execute(c.soon(ctx), withoutPrev(op))
 	}
 	txn, isTxn := op.(kv.Txn)
+	if x.shortened = isTxn && errors.Is(err, kv.CodeTooManyRows); x.shortened { // nothing was done either
+		x.stripped = true
+		result, err = c.Execute(c.soon(ctx), withShortRanges(withoutPrev(op)))
+	}
 	reply, _ := result.Reply.(kv.TxnReply)
 	if cut := err == nil && isTxn && reply.Cut(txn); err != nil || !x.stripped && !cut {
 		return result, err
@@ -46,33 +50,43 @@ func (c *Client) ExecuteAll(ctx context.Context, op kv.Op, received func(bytes i
 	return result, err
 }
 
+// rewrite returns a copy of an operation, or of a transaction, with each put, delete and range replaced.
+func rewrite(op kv.Op, replace func(kv.Op) kv.Op) kv.Op {
+	txn, ok := op.(kv.Txn)
+	if !ok {
+		return replace(op)
+	}
+	txn.Then, txn.Else = slices.Clone(txn.Then), slices.Clone(txn.Else)
+	for _, branch := range [][]kv.Op{txn.Then, txn.Else} {
+		for i := range branch {
+			branch[i] = rewrite(branch[i], replace)
+		}
+	}
+	return txn
+}
+
 func withoutPrev(op kv.Op) kv.Op {
-	switch op := op.(type) {
-	case kv.Put:
-		op.PrevKV = false
-		return op
-	case kv.DeleteRange:
-		op.PrevKV = false
-		return op
-	case kv.Txn:
-		op.Then, op.Else = slices.Clone(op.Then), slices.Clone(op.Else)
-		for _, branch := range [][]kv.Op{op.Then, op.Else} {
-			for i := range branch {
-				branch[i] = withoutPrev(branch[i])
-			}
+	return rewrite(op, func(op kv.Op) kv.Op {
+		switch op := op.(type) {
+		case kv.Put:
+			op.PrevKV = false
+			return op
+		case kv.DeleteRange:
+			op.PrevKV = false
+			return op
 		}
 		return op
-	}
-	return op
+	})
 }
 
 // completion reads what is missing from the answer of one operation.
 type completion struct {
-	c        *Client
-	received func(bytes int) error // may be nil
-	stripped bool                  // the operation ran without PrevKV
-	before   int64                 // the revision on which it ran
-	writes   []kv.Op               // its puts and deletes so far, in order
+	c         *Client
+	received  func(bytes int) error // may be nil
+	stripped  bool                  // the operation ran without PrevKV
+	shortened bool                  // and withShortRanges
+	before    int64                 // the revision on which it ran
+	writes    []kv.Op               // its puts and deletes so far, in order
 }
 
 func (x *completion) complete(ctx context.Context, op kv.Op, reply kv.Reply) (_ kv.Reply, err error) {
@@ -87,7 +101,7 @@ func (x *completion) complete(ctx context.Context, op kv.Op, reply kv.Reply) (_ 
 			txn.Replies[i], err = x.complete(ctx, branch[i], txn.Replies[i])
 		}
 	case kv.Range:
-		if isCut(op, reply.(kv.RangeReply)) && !op.Part {
+		if isCut(op, reply.(kv.RangeReply)) && !op.Part || x.shortened && isLong(op) {
 			return x.read(ctx, op)
 		}
 	case kv.Put:
@@ -123,12 +137,14 @@ func (x *completion) read(ctx context.Context, op kv.Range) (kv.RangeReply, erro
 	if len(writes) == 0 {
 		return x.gather(ctx, op)
 	}
-	all, err := x.gather(ctx, kv.Range{Interval: op.Interval, Revision: x.before})
+	all, err := x.gather(ctx, kv.Range{Interval: op.Interval, Revision: x.before, KeysOnly: op.CountOnly})
 	for _, w := range writes {
 		all.KVs = applyWrite(all.KVs, w, x.before+1)
 	}
 	reply := op.Arrange(slices.DeleteFunc(all.KVs, func(p kv.KV) bool { return op.Excludes(p.Create, p.Mod) }))
-	reply.Count = int64(len(all.KVs))
+	if reply.Count = int64(len(all.KVs)); op.CountOnly {
+		reply.KVs, reply.More = nil, false
+	}
 	return reply, err
 }
 

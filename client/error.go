@@ -43,7 +43,7 @@ var codeNext = map[kv.Code]string{
 	kv.CodeFutureRevision:  "name a revision that exists",
 	kv.CodeAnswerTooLarge:  "delete in smaller ranges, or do not ask for the previous pairs",
 	kv.CodeTooManyKeys:     "delete in smaller ranges",
-	kv.CodeTooManyRows:     "use smaller ranges, or fewer in one transaction",
+	kv.CodeTooManyRows:     "use fewer keys or shorter ranges in one operation",
 	kv.CodeLeaseNotFound:   "see `tagma lease list`",
 	kv.CodeNoUser:          "name a user with --user",
 	kv.CodeNotLoggedIn:     "run `tagma user login NAME`",

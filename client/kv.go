@@ -26,7 +26,8 @@ func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
 	if c.part.isRoute() && concernsCopies(op) {
 		return (&leaseCall{route: c, op: op}).run(ctx)
 	}
-	return follow(c, func(c *Client) (kv.Result, error) { return c.send(ctx, op) })
+	result, err := follow(c, func(c *Client) (kv.Result, error) { return c.send(ctx, op) })
+	return c.orInParts(ctx, op, result, err)
 }
 
 // send is Execute in the client's own keyspace.

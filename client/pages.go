@@ -103,7 +103,8 @@ type pageReader func(ctx context.Context, op kv.Range, exact, long bool) (kv.Ran
 
 func (p *pager) readRange(ctx context.Context, op kv.Range, exact, long bool) (kv.RangeReply, int64, error) {
 	if !exact {
-		return replyOf[kv.RangeReply](p.read(ctx, op, long))
+		result, err := p.read(ctx, op, long)
+		return replyOf[kv.RangeReply](p.c.orInParts(ctx, op, result, err))
 	}
 	return replyOf[kv.RangeReply](follow(p.c, func(c *Client) (kv.Result, error) {
 		raw, err := c.encode(c.soon(ctx), op)

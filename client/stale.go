@@ -44,13 +44,14 @@ func (c *Client) getSince(ctx context.Context, key []byte, maxAge time.Duration)
 
 // RangeStale is [Client.Range] with the guarantee of [Client.GetStale]. It returns the revision of the state that it has read.
 func (c *Client) RangeStale(ctx context.Context, op kv.Range, maxAge time.Duration) (kv.RangeReply, int64, error) {
-	return replyOf[kv.RangeReply](follow(c, func(c *Client) (kv.Result, error) {
+	result, err := follow(c, func(c *Client) (kv.Result, error) {
 		raw, err := c.encode(ctx, op)
 		if err != nil {
 			return kv.Result{}, err
 		}
 		return c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Indexed: true, MaxAge: maxAge})
-	}))
+	})
+	return replyOf[kv.RangeReply](c.orInParts(ctx, op, result, err))
 }
 
 // PagesStale is [Client.Pages] with the guarantee of [Client.GetStale]. All pages are of one revision.

@@ -134,7 +134,7 @@ func (s *store) judge(op Op) (Op, Code) {
 	case open || u.has(Root):
 		return op, CodeOK
 	}
-	if s.rights, s.left = s.rightsOf(u), maxTxnRows; s.rights == nil {
+	if s.rights, s.left = s.rightsOf(u), s.allowance(maxTxnRows); s.rights == nil {
 		return op, CodeTooManyRules
 	}
 	switch allowed := s.allows(u, op); {

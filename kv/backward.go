@@ -88,7 +88,11 @@ func (b *backwardScan) finishKey() bool {
 		return false
 	}
 	r.load = b.load
-	return r.kind == kindTombstone || b.pending.covering(r) != nil || b.yield(r)
+	if r.kind == kindTombstone || b.pending.covering(r) != nil {
+		return true
+	}
+	b.store.spend(loadedRows - 1) // its value takes a seek
+	return b.yield(r)
 }
 
 func (b *backwardScan) load() []byte {

@@ -69,7 +69,9 @@ func (s *store) changesUpTo(op Changes, keys Interval, most int, taken func(Posi
 		}
 	}
 	if protocol.Has(s.protocol, protocol.PagedReads) {
-		most = min(most, pageItems)
+		if most = min(most, pageItems); s.hasAllowance() {
+			most = min(most, orderedEvents)
+		}
 		op.PrevKV = op.PrevKV || op.From.Sub&continuesPrev != 0
 		op.From.Sub &^= continuesPrev
 	}
@@ -117,8 +119,11 @@ func (s *store) event(at Position, value []byte, op Changes) Event {
 	e := Event{Deleted: kind == kindTombstone, KV: KV{Key: bytes.Clone(key), Mod: at.Revision}}
 	var stored []byte
 	if !e.Deleted || op.Writers {
-		var ok bool
-		stored, ok = s.borrow(versionKey(stem(key), at.Revision, at.Sub, kind))
+		get, ok := s.borrow, false
+		if s.hasAllowance() { // the slowest Get is faster
+			get = s.rows.Get
+		}
+		stored, ok = get(versionKey(stem(key), at.Revision, at.Sub, kind))
 		if !ok {
 			panic("kv: a version row is missing")
 		}

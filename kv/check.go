@@ -71,6 +71,9 @@ func (s *store) check(ops []Op) Code {
 func (s *store) reserveRoom(keys Interval) {
 	s.visit(keys, s.revision, func(r row) bool {
 		s.room -= minKV + len(keyOf(r.stem)) + len(s.value(r))
+		if !keys.single() {
+			s.spend(loadedRows - 1)
+		}
 		return s.room >= 0
 	})
 }
@@ -82,6 +85,9 @@ func (s *store) countDeletes(op DeleteRange, deletes, ranges int) int {
 			return ranges > 1 // several could pass the same rows again and again
 		}
 		deletes += 1 + len(r.stem)/longKey
+		if !op.single() {
+			s.spend(keyRows)
+		}
 		return deletes <= maxDeletes
 	})
 	return deletes

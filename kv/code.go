@@ -18,7 +18,7 @@ const (
 	CodeFutureRevision Code = 8
 	CodeAnswerTooLarge Code = 9  // previous pairs or keys of a lease above MaxPayload
 	CodeTooManyKeys    Code = 10 // deletes above maxDeletes
-	CodeTooManyRows    Code = 11 // a transaction that goes over more than maxTxnRows
+	CodeTooManyRows    Code = 11 // an operation that exceeds its allowance (allowance.go)
 
 	CodeLeaseNotFound Code = 12 // it never was, or has ended
 	CodeLeaseExists   Code = 13
@@ -79,7 +79,7 @@ var texts = [codes]string{
 	CodeFutureRevision: "kv: the revision lies in the future",
 	CodeAnswerTooLarge: "kv: the previous pairs, or keys of a lease, asked for are larger than 2 MiB",
 	CodeTooManyKeys:    "kv: more than 65,536 keys, or fewer long ones, to delete in one operation",
-	CodeTooManyRows:    "kv: the transaction scans more than 2,097,152 rows",
+	CodeTooManyRows:    "kv: the operation reads or writes too many rows",
 	CodeLeaseNotFound:  "kv: there is no such lease",
 	CodeLeaseExists:    "kv: the lease exists",
 	CodeTTLTooLarge:    "kv: the time to live is longer than 9,000,000,000 seconds",

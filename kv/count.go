@@ -223,8 +223,8 @@ func (s *store) dropCount(c *keyCount) {
 	s.allCounts = slices.DeleteFunc(s.allCounts, func(other *keyCount) bool { return other == c })
 }
 
-// extendCount has a count pass about so many more rows. It reports whether it has skipped any.
-func (s *store) extendCount(c *keyCount, rows int) (skipped bool) {
+// extendCount has a count pass about so many more rows. It reports how many, and whether it has skipped any.
+func (s *store) extendCount(c *keyCount, rows int) (passed int, skipped bool) {
 	rest, remains := s.counts().skipEmpty(Interval{c.next, c.keys.End})
 	skipped = !remains || !bytes.Equal(rest.Key, c.next)
 	scan := store{rows: s.rows, protocol: s.protocol, left: rows}
@@ -239,7 +239,7 @@ func (s *store) extendCount(c *keyCount, rows int) (skipped bool) {
 		})
 	}
 	c.next, c.owed, c.changed = scan.rest, 0, true
-	return skipped
+	return rows - scan.left, skipped
 }
 
 // due returns when Expire has work for a count. Nothing asks while a delete is pending.

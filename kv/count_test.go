@@ -71,6 +71,14 @@ func (c *counting) settle() {
 
 func (c *counting) counts() int { return len(c.between([]byte{tagCount}, []byte{tagCount + 1})) }
 
+func (c *counting) countInParts(t *testing.T, keys kv.Interval) (count int64) {
+	for len(keys.Key) > 0 {
+		part := c.do(t, kv.Range{Interval: keys, CountOnly: true, Part: true}).Reply.(kv.RangeReply)
+		count, keys.Key = count+part.Count, part.Rest
+	}
+	return count
+}
+
 func wideKey(i int) []byte { return append(numbered(i), bytes.Repeat([]byte{'k'}, wideKeyBytes)...) }
 
 func deleteBetween(from, to int) kv.DeleteRange {
@@ -195,7 +203,7 @@ func TestRepeatedInnerDeleteDoesNotStarveAnOuterOne(t *testing.T) {
 	c.settle()
 	c.try(t, inner)
 	for steps := 0; ; steps++ {
-		want := c.do(t, kv.Range{Interval: everything, CountOnly: true}).Reply.(kv.RangeReply).Count
+		want := c.countInParts(t, everything)
 		if r, done := c.try(t, outer); done {
 			if got := r.Reply.(kv.DeleteReply).Deleted; got != want {
 				t.Errorf("%d of %d keys are deleted", got, want)

@@ -49,9 +49,14 @@ func (s *store) awaitsCounts(ops []Op) bool {
 }
 
 // longRanges returns a stored or a new count for each range delete that would pass more than so many rows.
-// It returns none for a transaction whose long ranges are too many or overlap another, which maxTxnRows bounds.
+// It returns none for a transaction whose long ranges are too many or overlap another, which its rows bound,
+// or whose short ranges alone exceed its allowance.
 func (s *store) longRanges(ops []Op, rows int) (long keyCounts) {
+	left := s.allowance(boundless)
 	for i, op := range ops {
+		if left < 0 {
+			return nil
+		}
 		d, ok := op.(DeleteRange)
 		if !ok || d.single() || d.Empty() {
 			continue
@@ -59,7 +64,8 @@ func (s *store) longRanges(ops []Op, rows int) (long keyCounts) {
 		c := s.counts().of(d.Interval)
 		if c == nil {
 			c = &keyCount{keys: d.Interval, next: d.Key}
-			if skipped := s.extendCount(c, rows); c.finished() && !skipped {
+			passed, skipped := s.extendCount(c, rows)
+			if left -= passed; c.finished() && !skipped {
 				continue
 			}
 		}

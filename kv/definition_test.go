@@ -162,7 +162,7 @@ func TestRightToItsOwnKeyMakesAnEntryFinal(t *testing.T) {
 
 func TestSearchForFinalEntriesCountsTowardsATransactionsRows(t *testing.T) {
 	k := tableKeyspace(t, "k")
-	for i := range 1900 { // about 240,000 rows, which each delete passes twice in a permanent keyspace
+	for i := range 100 { // about 12,600 rows, which each delete passes twice in a permanent keyspace
 		k.answers(kv.CodeOK, putText(fmt.Sprintf("%08000d", i), ""))
 	}
 	deletes := kv.Txn{Then: slices.Repeat([]kv.Op{kv.DeleteRange{Interval: everything}}, 5)}

@@ -26,7 +26,7 @@ func newStore(rows machine.Rows, h head, call machine.Call) store {
 // Result. An operation writes nothing if its code
 // is not CodeOK, unless it waits for a count (count.go). Its cost is linear in the keys of its intervals (also for
 // Count), in its changes, and in no more of the history than patience says; that
-// of a transaction is bounded (maxTxnRows).
+// of a transaction is bounded (maxTxnRows), and from protocol version 9 on that of every operation (allowance.go).
 // It panics only on rows that it has not written.
 func (Machine) Execute(rows machine.Rows, call machine.Call) []byte {
 	before := readHead(rows)
@@ -263,22 +263,25 @@ func (s *store) dispatch(op Op) (Reply, Code) {
 	return s.applyAlone(op)
 }
 
+func isDelete(op Op) bool {
+	_, ok := op.(DeleteRange)
+	return ok
+}
+
 // applyAlone runs an operation that could also be part of a transaction.
 func (s *store) applyAlone(op Op) (Reply, Code) {
 	var replies [1]Reply
+	if part, ok := op.(Range); ok && !part.Part || isDelete(op) { // a Part ends by itself
+		s.left = s.allowance(s.left)
+	}
 	if code := s.apply([]Op{op}, replies[:]); code != CodeOK {
 		return nil, code
 	}
 	return replies[0], CodeOK
 }
 
-// txnRows is how many rows a transaction may pass.
-func (s *store) txnRows() int {
-	return max(maxTxnRows, rowsPerOp*LimitsAt(s.protocol, s.limits).TxnOps)
-}
-
 func (s *store) txn(op Txn) (Reply, Code) {
-	s.left = s.txnRows()
+	s.left = s.txnRows(op)
 	p := &path{}
 	s.choose(op, p)
 	if len(p.ops) > MaxTxnOps {
@@ -339,7 +342,12 @@ func (s *store) apply(ops []Op, replies []Reply) Code {
 	if s.awaitsCounts(ops) {
 		return CodeConflict
 	}
-	if code := s.check(ops); code != CodeOK {
+	for _, op := range ops {
+		s.payForWrite(op, true)
+	}
+	if code := s.check(ops); code == CodeKeyNotFound && s.left < 0 && s.hasAllowance() { // it did not look
+		return CodeTooManyRows
+	} else if code != CodeOK {
 		return code
 	}
 	if slices.ContainsFunc(ops, func(op Op) bool { _, reads := op.(Range); return !reads }) {
@@ -368,7 +376,7 @@ func (s *store) apply(ops []Op, replies []Reply) Code {
 // tryRanges passes the rows that the branch is going to read, before anything is
 // written: one row of a single key goes without saying.
 func (s *store) tryRanges(ops []Op) {
-	room := s.room
+	room, left := s.room, s.left
 	for _, op := range ops {
 		if op, reads := op.(Range); reads && !op.single() {
 			s.ignoresVacancies = op.Revision > 0 // a delete before it may make them too new
@@ -376,11 +384,18 @@ func (s *store) tryRanges(ops []Op) {
 		}
 	}
 	s.room, s.ignoresVacancies = room, false
+	s.spend(left - s.left) // the branch passes them again
 }
 
 func (s *store) holdAll(compares []Compare) bool {
 	for _, c := range compares {
-		if !s.holds(c) {
+		holds := false
+		if c.single() || c.Target == TargetMod {
+			holds = s.holds(c)
+		} else {
+			s.loading(func() { holds = s.holds(c) })
+		}
+		if !holds {
 			return false
 		}
 	}

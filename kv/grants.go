@@ -61,7 +61,7 @@ func (s *store) checkGrants(op Op) Code {
 	s.definition().adjustGrants()
 	c := grantCheck{s: s}
 	left := s.left
-	s.left = maxTxnRows
+	s.left = s.allowance(maxTxnRows)
 	allowed := c.allows(op)
 	exhausted := s.left < 0
 	s.left = left

@@ -268,7 +268,7 @@ func (s *store) leases(op Leases) (Reply, Code) {
 	if s.rights == nil {
 		return reply, CodeOK
 	}
-	s.left = maxTxnRows
+	s.left = s.allowance(maxTxnRows)
 	denied := slices.ContainsFunc(reply.IDs, func(id int64) bool { return !s.allowsLease(id, s.rights.read) })
 	switch {
 	case s.left < 0:

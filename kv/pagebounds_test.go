@@ -17,9 +17,12 @@ func TestPagesOfEventsAndLeaseKeysEndAtTheSameItem(t *testing.T) {
 	for i := range page + 1 {
 		last = v.do(t, kv.Put{Key: numbered(i), Lease: lease}).Revision
 	}
-	changes := v.do(t, kv.Changes{From: kv.Position{Revision: last - page}, To: last}).Reply.(kv.ChangesReply)
-	if len(changes.Events) != page || changes.Next.Revision != last {
-		t.Errorf("a page has %d events, and the next begins at %+v", len(changes.Events), changes.Next)
+	for version, events := range map[int]int{protocol.V8: page, protocol.V9: 1024} {
+		v.protocol = version
+		changes := v.do(t, kv.Changes{From: kv.Position{Revision: last - page}, To: last}).Reply.(kv.ChangesReply)
+		if len(changes.Events) != events || changes.Next.Revision != last-page+int64(events) {
+			t.Errorf("in version %d, a page has %d events, and the next begins at %+v", version, len(changes.Events), changes.Next)
+		}
 	}
 	keys := v.do(t, kv.LeaseKeys{ID: lease}).Reply.(kv.RangeReply)
 	if len(keys.KVs) != page || string(keys.Rest) != string(numbered(page)) {

@@ -62,10 +62,10 @@ func TestPartPassesBoundedRows(t *testing.T) {
 	const now = 1000
 	key := []byte("k")
 	compare := kv.Compare{Interval: kv.Key(key), Target: kv.TargetValue, Relation: kv.Greater}
-	for compares, want := range map[int]kv.Code{kv.MaxTxnOps - 1: kv.CodeOK, kv.MaxTxnOps: kv.CodeTooManyRows} {
+	for compares, want := range map[int]kv.Code{19: kv.CodeOK, 20: kv.CodeTooManyRows} {
 		r := ledgerRows{newMendRows(), twophase.Open(twophase.Env{Rows: newMendRows(), Keyspace: "a", Time: now, Present: now,
 			Counts: new(twophase.Counts), Send: func(twophase.Notice) {}})}
-		r.do(kv.Put{Key: key, Value: make([]byte, 1<<20)}, now) // each read counts as 1/128 of the bound, and a little more
+		r.do(kv.Put{Key: key, Value: make([]byte, 1<<20)}, now) // each read counts as 4,109 rows
 		part := kv.Txn{Compares: slices.Repeat([]kv.Compare{compare}, compares), Then: []kv.Op{kv.Put{Key: key}}}
 		m := twophase.Manifest{Deadline: now + twophase.Window, Parts: []twophase.Member{{Keyspace: "a", Digest: sha256.Sum256(part.Encode())}, {Keyspace: "b"}}}
 		got, err := kv.DecodeResult(kv.Machine{}.Execute(r, mendCall(kv.Prepare{Manifest: m.Encode(), Part: part}, now)))

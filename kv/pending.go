@@ -161,12 +161,7 @@ func (s *store) deleteLeased(l lease) lease {
 	case reused || protocol.Has(s.protocol, protocol.LargeOperations) && l.weight > deleteStep:
 		keys, count := s.leaseSpan(l.id), uint32(0)
 		if rest, remains := s.counts().skipEmpty(keys); remains {
-			s.visit(rest, s.present(), func(r row) bool {
-				if r.lease() == l.id { // without any, there is no new revision
-					count = l.weight
-				}
-				return count == 0
-			})
+			count = s.heldIn(rest, l)
 		}
 		s.addPending(keys, l.id, count)
 	default:
@@ -180,6 +175,24 @@ func (s *store) deleteLeased(l lease) lease {
 		}
 	}
 	return l
+}
+
+// heldIn returns the weight of a lease, or 0 if none of its keys is left in an interval, so that its end makes no
+// revision. If the allowance ends before the search, the revision may have no changes.
+func (s *store) heldIn(keys Interval, l lease) (count uint32) {
+	left := s.left
+	s.left = s.allowance(left)
+	s.visit(keys, s.present(), func(r row) bool {
+		if r.lease() == l.id {
+			count = l.weight
+		}
+		return count == 0
+	})
+	if s.left < 0 && s.hasAllowance() {
+		count = l.weight
+	}
+	s.left = left
+	return count
 }
 
 // finishDelete writes the tombstone of a key if that is pending, and reports whether it was.

@@ -27,27 +27,22 @@ func erases(op Op) bool {
 	return false
 }
 
-// maxCreatedRows bounds the rows in which one delete looks for an entry that it must keep.
-const maxCreatedRows = 1 << 18
-
 // checkCreated refuses to replace or delete keys of a permanent keyspace if one was put with the right create.
 func (s *store) checkCreated(keys Interval) Code {
 	if !s.permanent {
 		return CodeOK
 	}
-	created, left := false, s.left
-	s.left = min(left, maxCreatedRows)
-	allowed := s.left
+	created := false
 	s.visit(keys, s.revision, func(r row) bool {
-		created = writerOf(r.record()).Created
+		if created = writerOf(r.record()).Created; !keys.single() {
+			s.spend(loadedRows - 1)
+		}
 		return !created
 	})
-	exhausted := s.left < 0
-	s.left = left - (allowed - s.left)
 	switch {
 	case created:
 		return CodePermanent
-	case exhausted:
+	case s.left < 0:
 		return CodeTooManyRows
 	}
 	return CodeOK

@@ -50,7 +50,9 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 	case ledger.OutOfTurn(part.Caller, part.Keys):
 		return nil, CodeConflict
 	}
-	s.left = s.txnRows()
+	if s.left = s.txnRows(op.Part); s.left < 0 {
+		return nil, CodeTooManyRows
+	}
 	var code Code
 	if part.Leases, code = s.leasesToPin(ledger, part.Keys); code != CodeOK {
 		return nil, code
@@ -153,6 +155,9 @@ func takeCreateMarks(writes []Op) map[string]bool {
 
 // preview returns the replies that a flat branch would give, and writes nothing.
 func (s *store) preview(branch []Op) (replies []Reply, _ Code) {
+	for _, op := range branch {
+		s.payForWrite(op, false)
+	}
 	if code := s.check(branch); code != CodeOK {
 		return nil, code
 	}
@@ -250,7 +255,7 @@ func (Machine) CommitPart(rows machine.Rows, call machine.Call, second int64) {
 	}
 	writes, ok := op.(Txn)
 	s.partCreates = takeCreateMarks(writes.Then)
-	if !ok || s.apply(writes.Then, make([]Reply, len(writes.Then))) != CodeOK {
+	if s.expectKeys(len(writes.Then)); !ok || s.apply(writes.Then, make([]Reply, len(writes.Then))) != CodeOK {
 		panic("kv: a prepared part cannot be applied")
 	}
 	s.commit(before)

@@ -37,10 +37,12 @@ func (d *decoder) readPart() Op {
 }
 
 func (s *store) readPart(op ReadPart) (Reply, Code) {
+	if s.left = s.txnRows(op.Part); s.left < 0 {
+		return nil, CodeTooManyRows
+	}
 	if op.Since != 0 {
 		return TxnReply{Succeeded: s.unchangedSince(op.Since, lockedKeys(op.Part))}, CodeOK
 	}
-	s.left = s.txnRows()
 	return s.previewPart(op.Part)
 }
 

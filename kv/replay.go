@@ -18,6 +18,9 @@ const maxRevision = 1 << 62
 
 // checkReplay finds what a store could not have written.
 func (s *store) checkReplay(op Replay) Code {
+	if len(op.Events) > LimitsAt(s.protocol, s.limits).ReplayEvents() {
+		return CodeTooManyRows
+	}
 	last, weights := s.revision, map[int64]uint32{}
 	for i := range op.Events {
 		e := &op.Events[i]
@@ -50,6 +53,7 @@ func (s *store) replay(op Replay) (Reply, Code) {
 	if code := s.checkReplay(op); code != CodeOK {
 		return nil, code
 	}
+	s.expectKeys(len(op.Events))
 	for i := range op.Events {
 		e := &op.Events[i]
 		if s.revision != e.KV.Mod-1 {

@@ -60,6 +60,8 @@ type store struct {
 
 	ignoresVacancies bool // scans pass every deleted key; see tryRanges
 
+	found foundVersions // nil unless the operation names many keys
+
 	unstamped      bool     // commit records no timestamp
 	used           usedTime // see keyspaceSecond
 	decisionSecond int64    // unless 0, it dates the versions of a part
@@ -164,7 +166,11 @@ func (s *store) value(r row) []byte {
 // far is the value that a change row holds.
 func (s *store) far(change []byte) []byte {
 	stored, ok := s.rows.Get(change)
-	s.left -= len(stored) / 64
+	if s.hasAllowance() {
+		s.left -= keyRows + len(stored)/farRowBytes
+	} else {
+		s.left -= len(stored) / 64
+	}
 	return farValue(stored, ok)
 }
 
@@ -260,6 +266,9 @@ func (s *store) newest(key []byte) (r row, ok bool) {
 
 // newestStored returns the newest version row of a key, unless that is a tombstone.
 func (s *store) newestStored(key []byte) (r row, ok bool) {
+	if s.found != nil {
+		return s.newestFound(key)
+	}
 	name, value, ok := s.rows.First(appendStem(s.scratch(stemRoom(key)), key), suffixSize)
 	if !ok {
 		return r, false
@@ -315,6 +324,7 @@ func (s *store) writeChange(at position, kv *KV, kind byte, replaced suffix, by 
 	if by.Cause.inherits() {
 		by = s.inheritWriter(by, kv.Key, replaced)
 	}
+	delete(s.found, string(kv.Key))
 	near, far := kv.Value, []byte(nil)
 	if isFar(kind) {
 		near, far = nil, kv.Value

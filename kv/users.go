@@ -288,7 +288,7 @@ func (s *store) alter(u user, op Access) Code {
 			return CodeRoleNotFound
 		case found:
 			return CodeOK
-		case len(u.roles) == limit:
+		case len(u.roles) == limit, s.hasAllowance() && s.userBytes()+len(op.Role) > maxUserBytes:
 			return CodeTooManyRules
 		}
 		u.roles = slices.Insert(u.roles, at, op.Role)

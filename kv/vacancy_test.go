@@ -149,7 +149,7 @@ func TestVacanciesDoNotLiftTheRowLimitOfATransaction(t *testing.T) {
 	revision := v.do(t, kv.DeleteRange{Interval: jobs(0, 2100)}).Revision
 	for v.step() {
 	}
-	reads := slices.Repeat([]kv.Op{kv.Range{Interval: everything, Revision: revision, CountOnly: true}}, 100)
+	reads := slices.Repeat([]kv.Op{kv.Range{Interval: everything, Revision: revision, CountOnly: true}}, 20)
 	if code := v.do(t, kv.Txn{Then: reads}).Code; code != kv.CodeOK {
 		t.Errorf("the ranges alone give %v", code)
 	}

@@ -167,7 +167,7 @@ func (im *Importer) add(ctx context.Context, events []kv.Event) error {
 			return err
 		}
 	}
-	if im.batchSize+size > batchBytes {
+	if im.batchSize+size > batchBytes || len(im.batch)+len(events) > im.planner.limits.ReplayEvents() {
 		if err := im.flush(ctx, revision-1); err != nil {
 			return err
 		}

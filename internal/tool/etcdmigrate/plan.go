@@ -26,9 +26,9 @@ func replaySize(events ...kv.Event) (size int) {
 func maxReplayBytes(l kv.Limits) int { return l.ReplayBytes() - 512 }
 
 // fitsReplay reports whether one kv.Replay can write a revision. It writes all in one step,
-// so it takes no more events than fit into kv.MaxOp.
+// so even an earlier protocol version gets no more events than fit into kv.MaxOp.
 func fitsReplay(l kv.Limits, events []kv.Event) bool {
-	return replaySize(events...) <= maxReplayBytes(l) && len(events) <= kv.MaxOp/eventOverhead
+	return replaySize(events...) <= maxReplayBytes(l) && len(events) <= min(l.ReplayEvents(), kv.MaxOp/eventOverhead)
 }
 
 func checkSizes(l kv.Limits, events []kv.Event) error {

@@ -1,0 +1,115 @@
+package client
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// A model has no indexed reads, so it answers like replicas that have to order a read.
+// One operation has the rows for 634 of these keys.
+const longKeys = 700
+
+func longKey(i int) []byte {
+	return append(fmt.Appendf(nil, "k%04d", i), bytes.Repeat([]byte{'-'}, 8000)...)
+}
+
+var longRange = kv.Prefix([]byte("k"))
+
+// withLongKeys returns a client of a keyspace with longKeys. Version 8 does not refuse to read them at once.
+func withLongKeys(t *testing.T, version int) *Client {
+	m := newModel(t, version)
+	c := m.client(firstKey, 1<<30)
+	for i := range longKeys {
+		_, _, err := c.Put(t.Context(), kv.Put{Key: longKey(i * 3 % longKeys), Value: []byte{byte(i)}})
+		m.must(err)
+	}
+	return c
+}
+
+func TestRangeBeyondTheAllowanceIsReadInParts(t *testing.T) {
+	now, old := withLongKeys(t, protocol.Newest), withLongKeys(t, protocol.V8)
+	for _, op := range []kv.Range{
+		{CountOnly: true},
+		{Limit: 3},
+		{Limit: 3, Revision: longKeys},
+		{Limit: 2, Descending: true, KeysOnly: true},
+		{Limit: 5, SortBy: kv.TargetValue},
+		{MinMod: longKeys - 3, NoCount: true},
+	} {
+		op.Interval = longRange
+		want, revision, err := old.Range(t.Context(), op)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, at, err := now.Range(t.Context(), op)
+		stale, _, staleErr := now.RangeStale(t.Context(), op, time.Nanosecond)
+		if err = errors.Join(err, staleErr); err != nil || at != revision || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(stale, want) {
+			t.Errorf("%+v finds %d of %d keys at revision %d, want %d of %d: %v", op, len(got.KVs), got.Count, at, len(want.KVs), want.Count, err)
+		}
+	}
+	all, _, err := now.Range(t.Context(), kv.Range{Interval: longRange})
+	if n := len(all.KVs); err != nil || all.Count != longKeys || n < 200 || n > kv.MaxPayload/8000 || !all.More || !bytes.Equal(all.Next, longKey(n)) {
+		t.Errorf("without a limit, it finds %d of %d keys: %v", n, all.Count, err)
+	}
+}
+
+func TestExecuteAllReadsRangesBeyondTheAllowanceAfterwards(t *testing.T) {
+	count, first := kv.Range{Interval: longRange, CountOnly: true}, kv.Range{Interval: longRange, Limit: 2, SortBy: kv.TargetMod}
+	op := kv.Txn{Then: []kv.Op{count, first, kv.Put{Key: longKey(0), PrevKV: true}, kv.DeleteRange{Interval: kv.Key(longKey(3))},
+		kv.Txn{Then: []kv.Op{count, first}}, kv.Range{Interval: kv.Key(longKey(0))}}}
+	now := withLongKeys(t, protocol.Newest)
+	if _, _, err := now.Txn(t.Context(), op); !errors.Is(err, kv.CodeTooManyRows) || Unknown(err) {
+		t.Errorf("Txn gives %v", err)
+	}
+	want, err := withLongKeys(t, protocol.V8).Execute(t.Context(), op)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := now.ExecuteAll(t.Context(), op, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var forgetNext func(kv.Reply) kv.Reply // which ExecuteAll does not report
+	forgetNext = func(reply kv.Reply) kv.Reply {
+		switch r := reply.(type) {
+		case kv.RangeReply:
+			r.Next = nil
+			return r
+		case kv.TxnReply:
+			for i := range r.Replies {
+				r.Replies[i] = forgetNext(r.Replies[i])
+			}
+		}
+		return reply
+	}
+	if forgetNext(want.Reply); !bytes.Equal(got.Encode(), want.Encode()) {
+		t.Errorf("it answers %.40q, want %.40q", got.Reply, want.Reply)
+	}
+}
+
+func TestPageOfATableBeyondTheAllowanceIsReadInParts(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	table := m.create(TableOptions{TableLayout: TableLayout{Shards: 1}})
+	for i := range longKeys {
+		_, _, err := table.Put(t.Context(), kv.Put{Key: longKey(i)})
+		m.must(err)
+	}
+	read := 0
+	for rest, cursor := longRange, ""; len(rest.Key) > 0; {
+		page, err := table.Page(t.Context(), kv.Range{Interval: rest, Limit: 200}, cursor)
+		if m.must(err); len(page.KVs) == 0 || !bytes.Equal(page.KVs[0].Key, longKey(read)) || page.Count != int64(longKeys-read) {
+			t.Fatalf("the page after %d keys has %d of %d", read, len(page.KVs), page.Count)
+		}
+		read, rest.Key, cursor = read+len(page.KVs), page.Next, page.Cursor
+	}
+	if read != longKeys {
+		t.Errorf("the pages have %d keys", read)
+	}
+}

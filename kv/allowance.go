@@ -1,0 +1,112 @@
+package kv
+
+import (
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/keyscan"
+)
+
+// A replica executes an ordered operation on the loop that serves all its keyspaces, so a long one stops
+// them all. From protocol version 9 on, an operation therefore has an allowance of rows, and is refused
+// with CodeTooManyRows, before it writes, if it needs more:
+//
+//   - A row that a scan passes counts once, and once more for each 64 bytes of its key.
+//   - It counts loadedRows times if the scan may read values, and not only keys.
+//   - A key that the operation names, or deletes without a pending delete, counts as keyRows.
+//   - A named key counts as versionRows more if its present version is read or overwritten (manykeys.go).
+//   - A far value that it reads counts as keyRows, and a row for each farRowBytes.
+//
+// For example, a transaction may compare and overwrite 2,048 keys, or delete 2,500 and put as many new
+// ones. Longer work goes in steps: clients read a range in parts, and a long range delete is
+// counted in later slots (count.go).
+// `make worst-operation` measures what the allowance takes in time.
+const (
+	opRows  = 80_000
+	keyRows = 12 // looking a key up costs about as much as passing so many rows
+
+	versionRows = 22
+	loadedRows  = 4
+	farRowBytes = 256
+
+	// rowsPerEntry is the allowance for each of TxnOps, if that is more: a key in each of the three lists.
+	rowsPerEntry = 80
+)
+
+// orderedEvents bounds a page of changes that a replica reads on its loop. Each event takes up to two lookups.
+const orderedEvents = 1024
+
+// rows is the allowance of an operation, from protocol version 9 on.
+func (l Limits) rows() int { return max(opRows, rowsPerEntry*l.TxnOps) }
+
+// ReplayEvents is the limit on the events of a Replay.
+func (l Limits) ReplayEvents() int {
+	if !protocol.Has(l.Protocol, protocol.ShortOperations) {
+		return maxCount
+	}
+	return min(l.rows()/(keyRows+versionRows+6), maxCount)
+}
+
+// hasAllowance is false for an indexed read, which a worker runs beside the loop if it is long.
+func (s *store) hasAllowance() bool {
+	return protocol.Has(s.protocol, protocol.ShortOperations) && s.scope == nil
+}
+
+// allowance returns the rows that an operation may pass, given the bound of earlier versions.
+func (s *store) allowance(earlier int) int {
+	if !s.hasAllowance() {
+		return earlier
+	}
+	return LimitsAt(s.protocol, s.limits).rows()
+}
+
+// spend takes rows that earlier versions did not count.
+func (s *store) spend(rows int) {
+	if s.hasAllowance() {
+		s.left -= rows
+	}
+}
+
+// loading runs a scan that reads the values of its rows.
+func (s *store) loading(scan func()) {
+	if !s.hasAllowance() {
+		scan()
+		return
+	}
+	left := s.left
+	s.left /= loadedRows
+	scan()
+	s.left = min(left, s.left*loadedRows+left%loadedRows)
+}
+
+// txnRows is how many rows a transaction may pass, besides looking up its keys. It may be negative.
+func (s *store) txnRows(op Txn) int {
+	rows := s.allowance(max(maxTxnRows, rowsPerOp*LimitsAt(s.protocol, s.limits).TxnOps))
+	if s.expectKeys(op.entries()); s.found != nil { // fewer keys are not worth sorting
+		rows -= keyRows * len(lockedKeys(op))
+	}
+	return rows
+}
+
+// entries counts the compares and operations of a transaction and of those within it.
+func (op Txn) entries() int {
+	count := len(op.Compares)
+	for _, branch := range [][]Op{op.Then, op.Else} {
+		for _, o := range branch {
+			count++
+			if within, ok := o.(Txn); ok {
+				count += within.entries()
+			}
+		}
+	}
+	return count
+}
+
+// maxUserBytes bounds all users with the names of their roles, because the deletion of a role may rewrite them all.
+const maxUserBytes = 4 << 20
+
+func (s *store) userBytes() (bytes int) {
+	keyscan.Scan(s.rows, rulesKey(rulesUser, ""), rulesKey(rulesUser+1, ""), func(_ []byte, length int) bool {
+		bytes += length
+		return true
+	})
+	return bytes
+}

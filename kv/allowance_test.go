@@ -1,0 +1,206 @@
+package kv_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+)
+
+// A scan pays 126 rows for each of these keys, so the allowance has room for 634.
+func TestOperationsBeyondTheAllowanceAreRefusedAndWriteNothing(t *testing.T) {
+	const keys = 700
+	each := func(count int, op func(i int) kv.Op) (txn kv.Txn) {
+		for i := range count {
+			txn.Then = append(txn.Then, op(i))
+		}
+		return txn
+	}
+	between := func(from, to int) kv.Interval { return deleteBetween(from, to).Interval }
+	count := func(to int) kv.Op { return kv.Range{Interval: between(0, to), CountOnly: true} }
+	compare := func(to int, target kv.Target) kv.Op {
+		return kv.Txn{Compares: []kv.Compare{{Interval: between(0, to), Target: target, Relation: kv.Greater}}}
+	}
+	for name, c := range map[string]struct {
+		op         func(size int) kv.Op
+		fits, over int
+	}{
+		"a count":           {count, 630, 640},
+		"a count and a put": {func(n int) kv.Op { return kv.Txn{Then: []kv.Op{count(n), kv.Put{Key: []byte("z")}}} }, 315, 320},
+		"a sorted range":    {func(n int) kv.Op { return kv.Range{Interval: between(0, n), SortBy: kv.TargetCreate, Limit: 1} }, 155, 160},
+		"revisions":         {func(n int) kv.Op { return compare(n, kv.TargetMod) }, 630, 640},
+		"versions":          {func(n int) kv.Op { return compare(n, kv.TargetVersion) }, 155, 160},
+		"overlapping deletes": {func(n int) kv.Op {
+			return each(n, func(i int) kv.Op { return deleteBetween(i, 200) })
+		}, 3, 4},
+		"short deletes": {func(n int) kv.Op {
+			return each(n, func(i int) kv.Op { return deleteBetween(5*i, 5*i+5) })
+		}, 120, 128},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := newCounting(t, keys)
+			before := slices.Clone(k.between(nil, []byte{0xff}))
+			k.scanned = 0
+			if r, done := k.try(t, c.op(c.over)); !done || r.Code != kv.CodeTooManyRows || k.scanned > 2*keys {
+				t.Errorf("beyond the allowance: done %t with %v, after %d rows", done, r.Code, k.scanned)
+			}
+			if !reflect.DeepEqual(before, k.between(nil, []byte{0xff})) {
+				t.Error("the refused operation has written")
+			}
+			if r, done := k.try(t, c.op(c.fits)); !done || r.Code != kv.CodeOK {
+				t.Errorf("within the allowance: done %t with %v", done, r.Code)
+			}
+			old := newCounting(t, keys)
+			old.protocol = protocol.V8
+			if r, _ := old.try(t, c.op(c.over)); r.Code != kv.CodeOK {
+				t.Errorf("version 8 answers %v", r.Code)
+			}
+		})
+	}
+}
+
+func TestPartIsNeverRefused(t *testing.T) {
+	k := newCounting(t, 700)
+	for _, op := range []kv.Range{{}, {SortBy: kv.TargetValue}, {Descending: true, NoCount: true}} {
+		op.Interval, op.Part, op.Revision = everything, true, 701
+		if r := k.do(t, op); r.Code != kv.CodeOK || len(r.Reply.(kv.RangeReply).Rest) == 0 {
+			t.Errorf("%+v gives %v", op, r.Code)
+		}
+	}
+}
+
+// wideTxn puts so many keys in nested transactions, and compares the first of them.
+func wideTxn(keys, compares int) (txn kv.Txn) {
+	for first := 0; first < keys; first += kv.MaxTxnOps {
+		var within kv.Txn
+		for i := first; i < min(first+kv.MaxTxnOps, keys); i++ {
+			within.Then = append(within.Then, kv.Put{Key: numbered(i), Value: numbered(keys), PrevKV: i%10 == 0})
+			if i < compares {
+				within.Compares = append(within.Compares, kv.Compare{Interval: kv.Key(numbered(i)), Target: kv.TargetVersion, Relation: kv.Less, Number: 9})
+			}
+		}
+		txn.Then = append(txn.Then, within)
+	}
+	return txn
+}
+
+func TestAllowanceCountsEachKeyOnce(t *testing.T) {
+	now, old := &versioned{protocol: protocol.Newest}, &versioned{protocol: protocol.V8}
+	var moves kv.Txn // as of the index entries of 100 DynamoDB items
+	for keys := range slices.Chunk(rand.New(rand.NewPCG(1, 1)).Perm(2560), kv.MaxTxnOps/2) {
+		var within kv.Txn
+		for _, i := range keys {
+			within.Then = append(within.Then, kv.DeleteRange{Interval: kv.Key(numbered(i))}, kv.Put{Key: numbered(10_000 + i)})
+		}
+		moves.Then = append(moves.Then, within)
+	}
+	for _, op := range []kv.Op{wideTxn(5120, 5120), kv.DeleteRange{Interval: kv.Key(numbered(5))}, wideTxn(2048, 2048), moves,
+		wideTxn(2560, 0), kv.Range{Interval: everything}} {
+		if got, want := now.do(t, op), old.do(t, op); got.Code != kv.CodeOK || !reflect.DeepEqual(got, want) {
+			t.Fatalf("a %T gives %v, or another reply than in version 8", op, got.Code)
+		}
+	}
+	if code := (&versioned{protocol: protocol.Newest}).do(t, wideTxn(6700, 0)).Code; code != kv.CodeTooManyRows {
+		t.Errorf("6,700 new keys give %v", code)
+	}
+	if code := now.do(t, wideTxn(2300, 0)).Code; code != kv.CodeTooManyRows {
+		t.Errorf("2,300 keys that exist give %v", code)
+	}
+	now.limits = machine.Limits{TxnOps: 1100}
+	if code := now.do(t, wideTxn(2300, 0)).Code; code != kv.CodeOK {
+		t.Errorf("with a higher max-txn-ops, they give %v", code)
+	}
+}
+
+func TestSpentAllowanceIsNoMissingKey(t *testing.T) {
+	k := newCounting(t, 700)
+	op := kv.Txn{Compares: []kv.Compare{{Interval: everything, Target: kv.TargetMod, Relation: kv.Greater}}}
+	op.Then = []kv.Op{kv.Put{Key: wideKey(0), IgnoreValue: true}}
+	op.Else = op.Then
+	if code := k.do(t, op).Code; code != kv.CodeTooManyRows {
+		t.Errorf("it gives %v", code)
+	}
+}
+
+func TestReplayHasBoundedEvents(t *testing.T) {
+	v, most := &versioned{protocol: protocol.Newest}, kv.LimitsAt(protocol.Newest, machine.Limits{}).ReplayEvents()
+	op := kv.Replay{Revision: 2}
+	for i := range most + 1 {
+		op.Events = append(op.Events, kv.Event{KV: kv.KV{Key: numbered(i), Create: 2, Mod: 2, Version: 1}})
+	}
+	if code := v.do(t, op).Code; code != kv.CodeTooManyRows || most != 2000 {
+		t.Errorf("%d events give %v", most+1, code)
+	}
+	op.Events = op.Events[:most]
+	if code := v.do(t, op).Code; code != kv.CodeOK {
+		t.Errorf("%d events give %v", most, code)
+	}
+}
+
+// The lease's first keys are deleted, and many others lie before its last.
+func TestEndOfALeaseSearchesWithinTheAllowance(t *testing.T) {
+	const leased, others = 100, 1400
+	k := newCounting(t, 0)
+	k.do(t, kv.Grant{ID: 1, TTL: 100})
+	for i := range leased + others + 1 {
+		put := kv.Put{Key: wideKey(i)}
+		if i < leased || i == leased+others {
+			put.Lease = 1
+		}
+		k.do(t, put)
+	}
+	k.do(t, kv.Put{Key: wideKey(leased + others + 1), Lease: 1})
+	for i := range leased {
+		k.do(t, kv.Put{Key: wideKey(leased + others + 2 + i), Lease: 1})
+	}
+	k.do(t, deleteBetween(0, leased))
+	k.scanned = 0
+	if r := k.do(t, kv.Revoke{ID: 1}); r.Code != kv.CodeOK || k.scanned > others/2 {
+		t.Errorf("it gives %v after %d rows", r.Code, k.scanned)
+	}
+	if left := k.countInParts(t, everything); left != others {
+		t.Errorf("%d keys are left, want %d", left, others)
+	}
+}
+
+func TestUsersWithTheirRolesAreBounded(t *testing.T) {
+	testenv.FullTier(t)
+	const roles, limit = 256, 4 << 20
+	v := &versioned{protocol: protocol.Newest}
+	name := func(i int) string { return fmt.Sprintf("%03d", i) + strings.Repeat("-", kv.MaxName-3) }
+	for role := range roles {
+		v.do(t, kv.Access{Do: kv.RoleAdd, Role: name(role)})
+	}
+	granted := 0
+	for code := kv.CodeOK; code == kv.CodeOK && granted < limit/kv.MaxName; granted++ {
+		user := name(granted / roles)
+		if granted%roles == 0 {
+			v.do(t, kv.Access{Do: kv.UserAdd, User: user})
+		}
+		if code = v.do(t, kv.Access{Do: kv.UserGrant, User: user, Role: name(granted % roles)}).Code; code != kv.CodeOK && code != kv.CodeTooManyRules {
+			t.Fatal(code)
+		}
+	}
+	if bytes := granted * kv.MaxName; bytes >= limit || bytes < limit*9/10 {
+		t.Errorf("users have roles with %d bytes of names", bytes)
+	}
+}
+
+// A large transaction remembers the versions that it has found, and must forget those that it replaces.
+func TestLargeTransactionSeesItsOwnWrites(t *testing.T) {
+	now, old := &versioned{protocol: protocol.Newest}, &versioned{protocol: protocol.V8}
+	op := wideTxn(400, 400)
+	op.Then = append(op.Then, kv.Range{Interval: kv.Key(numbered(7))}, kv.DeleteRange{Interval: kv.Key(numbered(500))}, kv.Range{Interval: kv.Key(numbered(500))})
+	for _, op := range []kv.Op{kv.Put{Key: numbered(500)}, op, op} {
+		if got, want := now.do(t, op), old.do(t, op); got.Code != kv.CodeOK || !reflect.DeepEqual(got, want) {
+			t.Fatalf("it gives %v, or another reply than in version 8", got.Code)
+		}
+	}
+}
