@@ -15,6 +15,9 @@ mutation-sample: ## judge SIZE generated mutants of the replicas, drawn uniforml
 whole-past: ## 1,000 seeds of transfers across skewed groups, whose dumps, past reads and reverts must keep the total
 	TIER=long $(GO) test -count=1 -run '^TestPastHasWholeTransactions$$' ./client
 
+worst-operation: ## no operation that a hostile tenant draws with SEED holds a node's loop for 100 ms of CPU time (Linux; HABITS)
+	WORST_SEED=$(SEED) WORST_HABITS=$(HABITS) $(GO) test -count=1 -timeout 1h -run '^TestWorstOperation$$' -v ./internal/host/exec
+
 check-root: ## commands that root runs in other users' directories (needs root)
 	$(GO) test -count=1 -tags root -run '^TestRoot' ./internal/base/asowner ./node/internal/scratch ./internal/tool/health ./internal/cli
 

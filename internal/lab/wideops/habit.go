@@ -17,6 +17,9 @@ type Options struct {
 	Lead         int             // selects its main operation, modulo Kinds
 	RequestBytes int             // a request ends with the operation that reaches this size
 	Choose       func(n int) int // returns a random number below n
+
+	// Stored, unless empty, are the ascending keys of the shard named Prefix, which then gets all requests.
+	Stored [][]byte
 }
 
 // Habit is a series of similar requests. It is not safe for concurrent use.
@@ -64,11 +67,16 @@ func (h *Habit) String() string {
 func (h *Habit) Next(now int64) Request {
 	keyspace := h.ownKeyspace()
 	from := h.kinds
-	if h.keyspace == "" && h.choice("populate", 0, 0, 1) == 1 {
+	if h.keyspace == "" && !h.searches() && h.choice("populate", 0, 0, 1) == 1 {
 		from = []kind{{"Grant", (*Habit).grant}, {"Txn", (*Habit).puts}}
 	}
 	h.keyspace, h.now = keyspace, now
 	r := Request{Keyspace: keyspace}
+	if h.searches() {
+		h.counters["requests"]++
+		op := kv.InShard{Op: from[(h.counters["requests"]-1)%len(from)].draw(h)}
+		return Request{Keyspace: keyspace, Ops: []kv.Op{op}, Bytes: len(op.Encode())}
+	}
 	for count := h.widest("operations", 1, 64, message.MaxOperations); len(r.Ops) < count && r.Bytes < h.RequestBytes; {
 		op := from[len(r.Ops)%len(from)].draw(h)
 		r.Ops, r.Bytes = append(r.Ops, op), r.Bytes+len(op.Encode())
@@ -77,6 +85,9 @@ func (h *Habit) Next(now int64) Request {
 }
 
 func (h *Habit) ownKeyspace() string {
+	if h.searches() {
+		return h.Prefix
+	}
 	switch h.choice("keyspace", 0, 0, 1, 2) {
 	case 0:
 		return h.Prefix
@@ -123,7 +134,11 @@ func (h *Habit) number(subject string, period int) int64 {
 
 // name is as short as possible, or as long. The names of one list differ.
 func (h *Habit) name(subject, prefix string, longest int) []byte {
-	name := prefix + strconv.FormatInt(h.number(subject, kv.MaxTxnOps), 36)
+	period := kv.MaxTxnOps
+	if h.searches() {
+		period = kv.TxnOpsCeiling
+	}
+	name := prefix + strconv.FormatInt(h.number(subject, period), 36)
 	if !h.mostly("short " + subject) {
 		name += strings.Repeat("-", longest-len(name))
 	}

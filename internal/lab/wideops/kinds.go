@@ -26,7 +26,7 @@ var kinds = []kind{
 	{"Put", (*Habit).put},
 	{"Range", func(h *Habit) kv.Op { return h.read(h.interval()) }},
 	{"DeleteRange", func(h *Habit) kv.Op { return kv.DeleteRange{Interval: h.interval(), PrevKV: h.flag("previous")} }},
-	{"Txn", func(h *Habit) kv.Op { return h.txn(h.interval, h.put) }},
+	{"Txn", (*Habit).anyTxn},
 	{"Compact", func(h *Habit) kv.Op { return kv.Compact{Revision: h.revision()} }},
 	{"Sweep", func(h *Habit) kv.Op { return kv.Sweep{Defragment: h.mostly("defragment")} }},
 	{"Drop", func(h *Habit) kv.Op { return kv.Drop{Lock: h.flag("lock")} }},
@@ -83,7 +83,13 @@ var kinds = []kind{
 // longest is the length of keys and values with which the widest transaction is about one request.
 func (h *Habit) longest() int { return max(16, min(h.RequestBytes/(4*kv.MaxTxnOps), kv.MaxKey)) }
 
-func (h *Habit) key() []byte         { return h.name("key", "", h.longest()) }
+func (h *Habit) key() []byte {
+	if h.searches() && h.choice("stored keys", 0, 1, 1) == 1 {
+		return h.storedKey()
+	}
+	return h.name("key", "", h.longest())
+}
+
 func (h *Habit) oneKey() kv.Interval { return kv.Key(h.key()) }
 func (h *Habit) value() []byte       { return make([]byte, h.width("value", 0, h.longest())) }
 func (h *Habit) lease() int64        { return h.number("used lease", 1) }
@@ -94,6 +100,9 @@ func (h *Habit) revision() int64 {
 }
 
 func (h *Habit) interval() kv.Interval {
+	if h.searches() && h.choice("stored ranges", 0, 1, 1, 1) == 1 {
+		return h.storedRange()
+	}
 	if h.mostly("all keys") {
 		return kv.Interval{Key: []byte{0}, End: []byte{0}}
 	}
@@ -121,6 +130,9 @@ func (h *Habit) shardWrite() kv.Op {
 }
 
 func (h *Habit) read(keys kv.Interval) kv.Op {
+	if h.searches() {
+		return h.storedRead(keys)
+	}
 	return kv.Range{Interval: keys, SortBy: kv.Target(h.choice("sort", int(kv.TargetKey), int(kv.TargetValue))), CountOnly: h.flag("count")}
 }
 
@@ -139,8 +151,18 @@ func list[T any](count int, next func() T) (all []T) {
 	return all
 }
 
+func (h *Habit) anyTxn() kv.Op {
+	if h.searches() {
+		return h.storedTxn(h.interval, false)
+	}
+	return h.txn(h.interval, h.put)
+}
+
 func (h *Habit) txn(keys func() kv.Interval, then func() kv.Op) kv.Txn {
 	count := h.width("txn", 0, kv.MaxTxnOps)
+	if h.searches() {
+		count = h.listLength("list")
+	}
 	return kv.Txn{
 		Compares: list(count*h.choice("compares", 0, 1), func() kv.Compare { return kv.Compare{Interval: keys(), Target: kv.TargetMod} }),
 		Then:     list(count, then),
@@ -149,6 +171,9 @@ func (h *Habit) txn(keys func() kv.Interval, then func() kv.Op) kv.Txn {
 }
 
 func (h *Habit) replay() kv.Op {
+	if h.searches() {
+		return h.storedReplay()
+	}
 	revision := h.revision() << 16
 	return kv.Replay{Revision: revision, Events: list(h.width("events", 1, kv.MaxTxnOps), func() kv.Event {
 		return kv.Event{KV: kv.KV{Key: h.key(), Value: h.value(), Create: revision, Mod: revision, Version: 1}}
@@ -169,6 +194,9 @@ func (h *Habit) header() *shard.Header {
 
 func (h *Habit) queue() kv.Op {
 	count := h.width("queued keys", 1, kv.MaxTxnOps)
+	if h.searches() {
+		count = h.listLength("queue")
+	}
 	return kv.Queue{Ticket: uint64(h.number("place", 1)), Reads: list(count, h.key), Writes: list(count, h.key), Bar: h.flag("bar")}
 }
 
@@ -183,6 +211,9 @@ func (h *Habit) inTurn() kv.Op {
 
 func (h *Habit) prepare() kv.Op {
 	part := h.txn(h.oneKey, func() kv.Op { return kv.Put{Key: h.key(), Value: h.value()} })
+	if h.searches() {
+		part = h.storedTxn(h.oneKey, true)
+	}
 	return kv.Prepare{Manifest: h.manifest(part), Part: part, Ticket: uint64(h.choice("ticket", 0, 1))}
 }
 
