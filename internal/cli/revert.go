@@ -42,9 +42,13 @@ its revocation, or its key as tagma history prints it. --by-user narrows that to
 Revoke a stolen key first. Revert refuses a time from before writers were recorded.
 
 Before its first write, revert saves a plan with the old values, unencrypted, and it
-deletes that file when it has finished. If it is interrupted or a quota stops it, repeat
-the command to finish that plan, or give --cancel, which keeps what it has written.
+deletes that file when it has finished. If it is interrupted, repeat the command to
+finish that plan, or give --cancel, which keeps what it has written.
 An age such as 10m continues a plan only within an hour; later, give the plan's time.
+
+If a quota or full disks refuse a put, revert makes its deletes first, and then stops.
+Compact the history to free their space, and repeat the command. The deletes of
+transactions wait while a put of a transaction remains, unless you give --partial.
 
 Revert lists the keys that it leaves as they are, and then exits with code 4:
 
@@ -286,6 +290,9 @@ func (r *reverter) runPlan(ctx context.Context, target *revert.Target, p *revert
 // explainStop adds the ways in which a saved plan can go on.
 func (r *reverter) explainStop(err error, p *revert.Plan, resumed bool) error {
 	cause, next := advice.Split(err)
+	if full, ok := errors.AsType[*revert.SpaceError](err); ok {
+		cause, next = r.explainSpace(full, p)
+	}
 	switch {
 	case errors.Is(err, revert.ErrForeignPlan):
 		next = "give it up with `" + r.cancelCommand() + "`"

@@ -7,6 +7,8 @@
 //  2. [Target.Run] writes from that file alone, first the puts and then the deletes. It records no position. Instead
 //     it reads each key, and one that has its old value is done, so a repetition finishes what was interrupted.
 //
+// If space lacks, the deletes go first (space.go). Contention slows a run down (window.go).
+//
 // Every write has the condition kv.UnchangedSince, so it cannot undo what anybody has written since the plan, even if it
 // executes late or another revert runs beside it. For a missing key, only the history can prove that nobody has put and
 // deleted it meanwhile. After a compaction or a restore it may not, and the plan, which may have the only copy of the

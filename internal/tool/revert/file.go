@@ -2,6 +2,7 @@ package revert
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"math"
@@ -106,7 +107,19 @@ func busy(path string) error {
 }
 
 // create starts the file of a new plan, which commit gives its name. Without a path, it never gets one.
-func create(path string) (p *Plan, commit func() error, _ error) {
+func create(path string) (p *Plan, commit func() error, err error) {
+	if p, commit, err = createFile(path); err != nil || path == "" {
+		return p, commit, err
+	}
+	if _, err := os.Lstat(path); err == nil { // another command has saved its plan since Find
+		p.Close()
+		return nil, nil, busy(path)
+	}
+	return p, commit, nil
+}
+
+// createFile is create for a path that may have a plan, which commit then replaces.
+func createFile(path string) (p *Plan, commit func() error, _ error) {
 	if path == "" {
 		f, release, err := disksort.TempFile(os.TempDir())
 		if err != nil {
@@ -121,11 +134,38 @@ func create(path string) (p *Plan, commit func() error, _ error) {
 	if err != nil {
 		return nil, nil, advice.Wrap(err, "give --plan a file in a writable directory", "cannot save the plan: %v", err)
 	}
-	if _, err := os.Lstat(path); err == nil { // another command has saved its plan since Find
-		partial.Discard()
-		return nil, nil, busy(path)
-	}
 	return &Plan{path: path, file: partial.File, release: partial.Discard}, partial.Commit, nil
+}
+
+// rewrite replaces a plan's file with one whose entries update has changed. After an error, the old one stands.
+func (p *Plan) rewrite(update func(batch []*entry) error) error {
+	next, commit, err := createFile(p.path)
+	if err != nil {
+		return err
+	}
+	out := newEncoder(next.file)
+	if err = out.write(line{Header: &p.header}); err == nil {
+		err = eachBatch(p, func(*entry) bool { return true }, func(batch []*entry) error {
+			err := update(batch)
+			for i := 0; i < len(batch) && err == nil; i++ {
+				err = out.write(line{Entry: batch[i]})
+			}
+			return err
+		})
+	}
+	if err == nil {
+		err = out.seal()
+	}
+	if err == nil {
+		err = commit()
+	}
+	if err != nil {
+		next.Close()
+		return fmt.Errorf("cannot update the plan: %w", err)
+	}
+	p.Close()
+	p.file, p.release = next.file, next.release
+	return nil
 }
 
 // explainWrite adds a next step if planning has failed for its files, usually on a full disk.

@@ -84,7 +84,7 @@ type entry struct {
 	Missing bool      `json:"missing,omitzero"` // at the plan
 	Lease   int64     `json:"lease,omitzero"`   // at the plan
 	Changed int64     `json:"changed"`          // the revision of its last put or delete
-	Planned int64     `json:"planned"`          // the revision of its shard at the plan
+	Planned int64     `json:"planned"`          // the revision of its shard at the plan, or a later one that found it untouched
 	Later   bool      `json:"later,omitzero"`   // it was written again after Span.Until
 
 	MultiKey    bool `json:"multi_key,omitzero"`   // a change that it undoes is from a transaction with several keys

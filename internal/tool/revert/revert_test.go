@@ -263,27 +263,6 @@ func TestPlanSurvivesSplits(t *testing.T) {
 	}
 }
 
-func TestQuotaStopsARevertBeforeItsDeletes(t *testing.T) {
-	t.Parallel()
-	cluster := startCluster(t, 1, nil)
-	w, operator := newWorld(t, cluster, aKeyspace), testcluster.Admin(t, cluster.Options)
-	setQuota := func(value string, want error) {
-		cluster.Submit(operator, &directory.Configure{Name: "keyspace-quota", Value: value})
-		testcluster.Until(t, "the quota applies", func() bool { return errors.Is(w.tryWrite("probe", "1"), want) })
-	}
-	w.write(values{"z-deleted": "good", "probe": "1"})
-	at := w.mark()
-	w.write(values{"z-deleted": "", "a-new": "bad"})
-	p := w.plan(Span{At: at})
-	setQuota("1", client.ErrQuota)
-	if _, err := w.tryRun(w.target(), p, write); !errors.Is(err, client.ErrQuota) {
-		t.Errorf("at the quota, the revert gives %v", err)
-	}
-	w.expect(values{"a-new": "bad", "probe": "1"})
-	setQuota("0", nil)
-	w.run(p, write, values{"z-deleted": "put", "a-new": "delete"})
-}
-
 func TestPlanIsBoundToItsClusterAndTable(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, startCluster(t, 1, nil), aTable)

@@ -2,15 +2,15 @@ package revert
 
 import (
 	"context"
+	"errors"
 
-	"github.com/tagma-db/tagma/internal/base/async"
+	"github.com/tagma-db/tagma/client"
 )
 
-// A batch of entries is in memory at once, and so are the present values of the keys in flight.
+// A batch of entries is in memory at once.
 const (
-	batchKeys    = 2048
-	batchBytes   = 8 << 20
-	keysInFlight = 128
+	batchKeys  = 2048
+	batchBytes = 8 << 20
 )
 
 // Options say how a plan is run.
@@ -30,6 +30,7 @@ func (t *Target) Run(ctx context.Context, p *Plan, o Options) (Counts, error) {
 		return Counts{}, err
 	}
 	r := &runner{Options: o, target: t, writer: keyWriter{t.rows}, ofClient: !p.header.By.IsZero()}
+	r.window = window{keysInFlight}
 	if p.header.Items {
 		items, err := openItems(ctx, t)
 		if err != nil {
@@ -40,15 +41,19 @@ func (t *Target) Run(ctx context.Context, p *Plan, o Options) (Counts, error) {
 	if o.Write {
 		r.first, p.unused = p.unused, false
 	}
+	var err error
 	if r.guarding = o.Write && !o.Partial; r.guarding {
-		if err := r.writeTogether(ctx, p); err != nil {
-			return Counts{}, err
-		}
+		err = r.writeTogether(ctx, p)
 	}
-	if err := r.pass(ctx, p, Put); err != nil {
-		return r.counts, err
+	if err == nil {
+		err = r.pass(ctx, p, func(e *entry) bool { return e.action() == Put })
 	}
-	err := r.pass(ctx, p, Delete)
+	switch {
+	case err == nil:
+		err = r.pass(ctx, p, func(e *entry) bool { return e.action() == Delete })
+	case o.Write && errors.Is(err, client.ErrNoSpace):
+		err = r.makeSpace(ctx, p, err)
+	}
 	return r.counts, err
 }
 
@@ -57,6 +62,7 @@ type runner struct {
 	Options
 	target *Target
 	writer writer
+	window window
 	counts Counts
 
 	ofClient bool // the plan has an Author
@@ -64,11 +70,14 @@ type runner struct {
 
 	guarding bool              // a MultiKey entry that was written since the plan ends the run
 	settled  map[string]Result // by key, the entries that writeTogether has dealt with; at most one batch
+
+	// The writes that the MultiKey entries still need, while the run is guarding and before its deletes.
+	pendingPuts, pendingDeletes int64
 }
 
-// pass settles the entries that need one kind of write.
-func (r *runner) pass(ctx context.Context, p *Plan, kind Action) error {
-	return eachBatch(p, func(e *entry) bool { return e.action() == kind }, func(batch []*entry) error { return r.settleAll(ctx, batch) })
+// pass settles the wanted entries.
+func (r *runner) pass(ctx context.Context, p *Plan, wanted func(*entry) bool) error {
+	return eachBatch(p, wanted, func(batch []*entry) error { return r.settleAll(ctx, batch) })
 }
 
 // eachBatch yields the wanted entries of a plan in batches, none of which is empty.
@@ -100,7 +109,7 @@ func eachBatch(p *Plan, wanted func(*entry) bool, yield func([]*entry) error) er
 // settleAll settles entries concurrently, and reports them in order. None starts after the first error.
 func (r *runner) settleAll(ctx context.Context, batch []*entry) error {
 	results := make([]Result, len(batch))
-	failure := async.Each(len(batch), keysInFlight, func(i int) error {
+	failure := r.window.each(ctx, len(batch), func(i int) error {
 		result, err := r.settle(ctx, batch[i])
 		if err != nil {
 			return err
@@ -111,9 +120,12 @@ func (r *runner) settleAll(ctx context.Context, batch []*entry) error {
 		results[i] = result
 		return nil
 	})
-	for _, result := range results {
+	for i, result := range results {
 		if result.Action == "" {
 			continue
+		}
+		if result.Action == Put && r.guards(batch[i]) {
+			r.pendingPuts--
 		}
 		r.counts.add(result)
 		if err := r.Report(result); err != nil {

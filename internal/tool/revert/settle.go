@@ -39,6 +39,7 @@ func (e *entry) isOld(now *kv.KV) bool {
 type sighting struct {
 	pair      *kv.KV // nil if it is missing
 	untouched bool   // the history proves that nobody has written it since the plan
+	revision  int64  // of its shard
 }
 
 // step is what a revert is about to do with a key.
@@ -107,11 +108,11 @@ func (r *runner) settle(ctx context.Context, e *entry) (Result, error) {
 
 func (r *runner) look(ctx context.Context, e *entry) (sighting, error) {
 	get := []kv.Op{kv.Range{Interval: kv.Key(e.Key)}}
-	reply, _, err := r.target.rows.Txn(ctx, kv.Txn{Compares: []kv.Compare{kv.UnchangedSince(e.Key, e.Planned)}, Then: get, Else: get})
+	reply, revision, err := r.target.rows.Txn(ctx, kv.Txn{Compares: []kv.Compare{kv.UnchangedSince(e.Key, e.Planned)}, Then: get, Else: get})
 	if err != nil {
 		return sighting{}, err
 	}
-	now := sighting{untouched: reply.Succeeded}
+	now := sighting{untouched: reply.Succeeded, revision: revision}
 	if pairs := reply.Replies[0].(kv.RangeReply).KVs; len(pairs) > 0 {
 		now.pair = &pairs[0]
 	}

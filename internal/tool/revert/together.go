@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/base/async"
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -38,10 +38,11 @@ func (r *runner) writeTogether(ctx context.Context, p *Plan) error {
 	// whose transaction the first look has seen in part.
 	for range 2 {
 		s, err := r.survey(ctx, p)
+		r.pendingPuts, r.pendingDeletes = s.puts, s.deletes
 		switch {
 		case err != nil:
 			return err
-		case s.writes == 0: // an earlier run has written them
+		case s.puts+s.deletes == 0: // an earlier run has written them
 			r.guarding = false
 			return nil
 		case s.transacted != nil:
@@ -53,13 +54,20 @@ func (r *runner) writeTogether(ctx context.Context, p *Plan) error {
 			return nil
 		}
 		writes := slices.DeleteFunc(slices.Clone(s.steps), func(s step) bool { return !s.writes() })
-		reason, err := r.writer.write(ctx, writes...)
+		var reason Reason
+		err = r.window.each(ctx, 1, func(int) (err error) {
+			reason, err = r.writer.write(ctx, writes...)
+			return err
+		})
+		if s.puts == 0 && errors.Is(err, client.ErrNoSpace) { // without space, a transaction may lock only a few keys
+			return nil
+		}
 		oneByOne := reason != "" && reason != Changed // settle finds the key that has this reason, if one has
 		if err != nil || oneByOne {
 			return err
 		}
 		if reason == "" {
-			r.settled = map[string]Result{}
+			r.settled, r.pendingPuts = map[string]Result{}, 0
 			for _, step := range s.steps {
 				r.settled[string(step.Key)] = step.result
 			}
@@ -72,9 +80,10 @@ func (r *runner) writeTogether(ctx context.Context, p *Plan) error {
 
 // survey is what the MultiKey entries of a plan need.
 type survey struct {
-	batches, writes int
-	steps           []step  // of the last batch
-	transacted      *Result // names a key that has its old state from somebody's transaction, if there is one
+	batches       int
+	puts, deletes int64
+	steps         []step  // of the last batch
+	transacted    *Result // names a key that has its old state from somebody's transaction, if there is one
 }
 
 // survey fails with a ConflictError if an entry was written since the plan, and lacks its old state.
@@ -82,7 +91,7 @@ func (r *runner) survey(ctx context.Context, p *Plan) (s survey, _ error) {
 	err := eachBatch(p, r.guards, func(batch []*entry) error {
 		s.batches++
 		s.steps = make([]step, len(batch))
-		err := async.Each(len(batch), keysInFlight, func(i int) (err error) {
+		err := r.window.each(ctx, len(batch), func(i int) (err error) {
 			s.steps[i], err = r.examine(ctx, batch[i])
 			return err
 		})
@@ -95,8 +104,10 @@ func (r *runner) survey(ctx context.Context, p *Plan) (s survey, _ error) {
 				return &ConflictError{Result: step.result}
 			case step.transacted:
 				s.transacted = &step.result
-			case step.writes():
-				s.writes++
+			case step.result.Action == Put:
+				s.puts++
+			case step.result.Action == Delete:
+				s.deletes++
 			}
 		}
 		return nil
