@@ -52,6 +52,7 @@ type disk struct {
 
 	stalls    stallDetector
 	reserve   *storage.Room
+	share     diskShare
 	full      bool
 	checkedAt time.Time // when full was determined
 

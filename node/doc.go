@@ -46,7 +46,7 @@ package node
 //   - The loop and its groups: loop.go, driver.go, replica.go, worker.go, readworkers.go, clock.go.
 //   - Peers and their keys: peers.go, admission.go, outdated.go, standing.go, rediscover.go, relocate.go, renew.go, lineage.go.
 //   - Clients and their load: scheduler.go, signatures.go, callers.go, subscribers.go, limits.go, cpuprobe.go.
-//   - The disk: datadir.go, disk.go, store.go, truncation.go, migrate.go, stall.go.
+//   - The disk: datadir.go, disk.go, diskshare.go, store.go, truncation.go, migrate.go, stall.go.
 //   - Corruption: damage.go, scrub*.go, walrepair.go, divergence.go.
 //   - Evidence and the audit log: evidence.go, accusations.go, convictionlog.go, audit.go.
 //   - Backup and recovery: backup.go, restore.go, recovery.go, fence.go, outage.go. The packages under internal do

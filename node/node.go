@@ -240,6 +240,7 @@ func (n *Node) spawnTasks(o Options, f *folder, confirmed time.Time) {
 	}
 	n.spawn(n.rediscover)
 	n.spawn(n.salvager)
+	n.shareDisk()
 }
 
 // newNode connects the parts of a node. It opens no file and no socket.
@@ -336,7 +337,7 @@ func (n *Node) recover() error {
 		return err
 	}
 	o := multihost.Options{Driver: driver{n}, Log: d.wal, Signer: auth.NewSigner(f.Key), Verifier: n.verifier, Protocol: f.Genesis.Protocol,
-		Founding: f.Founding, Directory: f.Directory, Plan: plan, Room: n.disk.reserve.Left, Vitals: n.reportVitals, Latency: n.reportLatency, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
+		Founding: f.Founding, Directory: f.Directory, Plan: plan, Room: n.room, Vitals: n.reportVitals, Latency: n.reportLatency, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
 	o.Corrections, o.SaveCorrections = n.corrections.open(n.o.Dir, n.o.Log), n.corrections.save
 	o.Forwarded, o.Audit, o.Admission, o.Usage = n.forwarded, n.reportAudit, n.reportAdmission, n.reportUsage
 	o.Costly = newCostLog(n.o.Log, n.o.Machine).add

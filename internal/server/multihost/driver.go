@@ -61,7 +61,7 @@ type Options struct {
 	// open it. It reports whether this build is one of them and the mark was made.
 	Require func(protocol.Upgrade) bool
 	// Room returns how many more bytes the disk takes before the node rejects writes, if that
-	// is known. It may be nil.
+	// is known. Nodes that share a file system each return their part. It may be nil.
 	Room func() (bytes int64, known bool)
 	// LogBytes is what the node counts as used beside its data, because its log grows that much; 0 means 64 MiB.
 	LogBytes int64
