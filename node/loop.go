@@ -283,6 +283,12 @@ func (n *Node) deliver(r transport.Received, c admission.Call) bool {
 		answerProbe(r, *n.folder.Directory.Epoch.Config, n.folder, salvaging)
 		return true
 	}
+	// Status shows a replica that is between views, so its probe counts as a monitor's question.
+	if message.Kind(f.Kind) == message.KindProbe {
+		if r := n.core.Replica(f.Group); r != nil {
+			n.seekReadmission(r.Host.Report())
+		}
+	}
 	if r := n.replica(f.Group); n.o.Behave != nil && r != nil && r.host != nil && int(f.Author) == r.seat {
 		return true // a replica that lies on purpose does not stop for its own lies
 	}

@@ -76,6 +76,36 @@ func TestReplicaThatLeftAloneBecomesReadyInAnIdleGroup(t *testing.T) {
 	}
 }
 
+func TestProbesReadmitAReplicaThatLeftAlone(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	params := message.Defaults()
+	params.ViewMax = 200 // the primary gives up a view that is 4 s old
+	c := newCluster(t, 4, func(g *client.Genesis) { g.Params = files.NewGenesisParams(params) })
+	c.start(0, 1, 2, 3)
+	user, err := client.Open(client.Options{Genesis: c.genesis, Key: c.key})
+	c.check(err)
+	defer user.Close()
+	votesFrom := func(view message.View) func() bool {
+		return func() bool {
+			r := user.Probe(t.Context())[3].Report
+			return r != nil && r.Active && r.View >= view
+		}
+	}
+	pollUntil(t, "the replica votes", votesFrom(0))
+	var left *message.Report
+	c.nodes[3].inLoop(t.Context(), func() {
+		h := c.nodes[3].core.Replica(0).Host
+		h.Plane().Depose()
+		left = h.Report()
+	})
+	c.nodes[3].wake()
+	if left.Active || left.View == 0 {
+		t.Fatalf("the replica reports view %d, active %t", left.View, left.Active)
+	}
+	pollUntil(t, "the replica votes again", votesFrom(left.View))
+}
+
 func TestUnresolvedNameIsNotCalledInUse(t *testing.T) {
 	t.Parallel()
 	_, err := Start(Options{Dir: newCluster(t, 1).dirs[0], Listen: "no..name:7400"}) // malformed, so no resolver is asked

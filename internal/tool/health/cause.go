@@ -28,6 +28,7 @@ const (
 	ItemsLost    // its store is damaged, and no peer has those items
 	StatesDiffer // no quorum can sign a slot
 	Outvoted     // its state differs from what f+1 others have signed
+	LeftView     // it has left its group's view alone, and votes again only in a later one
 )
 
 // downPrefix begins the state reported by a node that runs but cannot start its replica.

@@ -19,7 +19,7 @@ import (
 // Verdicts on a replica.
 const (
 	OK        = "ok"        // it answers correctly and in time
-	Slow      = "slow"      // it answers correctly, but late. Or it is far behind, gets requests too late to vote on them, or has a full disk
+	Slow      = "slow"      // it answers correctly, but late. Or it is far behind, gets requests too late to vote on them, has left its view alone, or has a full disk
 	Silent    = "silent"    // it is connected, and answers nothing
 	Down      = "down"      // it accepts no connection, or reports that it cannot start, as when its WAL is lost
 	Lying     = "lying"     // evidence shows it, or its answers differ from those of more than f others
@@ -200,6 +200,11 @@ func judge(cfg *message.Config, node func(seat int) int, answers [][]client.Answ
 			r.Lag = g.Executed - uint64(p.Report.Executed)
 		}
 		r.Verdict, r.Cause, r.Reason = verdictOn(cfg, id, p, answers, alive, &r)
+		if r.Verdict == OK && len(views) >= n.Weak() && uint64(p.Report.View) > g.View && !p.Report.Active {
+			r.Verdict, r.Cause = Slow, LeftView
+			r.Reason = fmt.Sprintf("does not vote: it waits for view %d, while its group is in view %d",
+				p.Report.View, g.View)
+		}
 		g.Replicas = append(g.Replicas, r)
 	}
 	g.Healthy = len(g.Faulty()) == 0
@@ -368,6 +373,9 @@ func (s surroundings) recovery(group uint64) string {
 
 const adviceToRetry = "run `tagma status` again in a moment"
 
+const adviceWhenViewLeft = "results are still correct; the replica votes again after the next view change, " +
+	"which usually comes within a minute; restart no other node until then"
+
 // advise returns the operator's next step for a group that is not healthy.
 func advise(g Group, s surroundings) string {
 	count := map[string]int{}
@@ -414,6 +422,8 @@ func advise(g Group, s surroundings) string {
 		return "results are still correct; start the unavailable node, or read its log (`journalctl -u 'tagma-node*'` under systemd, log.txt in a demo node's directory, or else its standard error)"
 	case full >= 0:
 		return fmt.Sprintf("free some disk space on node %d; `tagma doctor` shows how much each node has left", g.Replicas[full].ID)
+	case slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Cause == LeftView }):
+		return adviceWhenViewLeft
 	}
 	return adviceToRetry
 }

@@ -224,3 +224,15 @@ func TestAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestReplicaAloneInAHigherViewDegradesItsGroup(t *testing.T) {
+	g := newGroup()
+	g.probes[2].Report.View, g.probes[2].Report.Active = 2, false
+	s := g.judge()
+	if r := s.Replicas[2]; r.Verdict != Slow || !strings.Contains(r.Reason, "waits for view 2") {
+		t.Errorf("the replica is %s: %s", r.Verdict, r.Reason)
+	}
+	if s.Healthy || s.State != GroupDegraded || s.CanLose != 0 || s.Advice != adviceWhenViewLeft {
+		t.Errorf("the group is %s, can lose %d, and has the advice %q", s.State, s.CanLose, s.Advice)
+	}
+}
