@@ -73,7 +73,8 @@ func refusedBy(code kv.Code) *Error {
 // ErrDenied is within the Error of an operation that the client's key may not perform:
 // the key lacks a right, is confined to other keyspaces, was revoked, or was never added. Where a right
 // is missing, the Error's next step is the command that grants it. The
-// outcome is [Unknown] only for a write that was sent before the client found out.
+// outcome is [Unknown] only for a write that was sent before the client found out, and that it cannot withdraw,
+// as when the key has lost every right in the keyspace.
 var ErrDenied = conn.ErrDenied
 
 // ErrClosed is the Error of an operation that was not sent, because the client is closed.

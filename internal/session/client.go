@@ -93,6 +93,7 @@ type operation struct {
 	deadline message.Ticks
 	queued   message.Ticks // when it was submitted
 	alone    bool          // in a request of its own
+	denied   bool          // its request is withdrawn, and it is not to be sent again
 	read     *reading      // nil unless it is an ordered read
 	blocked  int           // how many replies have left it out, other than for their request's cost
 }

@@ -1,6 +1,10 @@
 package session
 
-import "github.com/tagma-db/tagma/internal/pbft/message"
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/pbft/message"
+)
 
 // withdraw gives a request up that f+1 replicas have no room for. Others may
 // hold it and order it, so the client has an empty request of the same number
@@ -12,7 +16,27 @@ func (c *Client) withdraw(f *flight, out *ClientEffects) {
 			refusals++
 		}
 	}
-	if f.without != nil || refusals < c.cfg.Size().Weak() {
+	if refusals >= c.cfg.Size().Weak() {
+		c.sendWithout(f, out)
+	}
+}
+
+// Deny withdraws the request of an operation that the key may no longer make, and reports whether one is
+// under way. The operation ends as not done, with the status Denied, unless it has executed already.
+// The key must still have some right in the keyspace, or the replicas refuse the empty request too.
+func (c *Client) Deny(token uint64, out *ClientEffects) bool {
+	for _, f := range c.flight {
+		if i := slices.IndexFunc(f.ops, func(o operation) bool { return o.token == token }); i >= 0 {
+			f.ops[i].denied = true
+			c.sendWithout(f, out)
+			return true
+		}
+	}
+	return false
+}
+
+func (c *Client) sendWithout(f *flight, out *ClientEffects) {
+	if f.without != nil {
 		return
 	}
 	q := f.request
@@ -27,6 +51,8 @@ func (c *Client) withdrawn(f *flight, out *ClientEffects) {
 	for _, o := range f.ops {
 		switch {
 		case o.token == 0:
+		case o.denied:
+			out.Done = append(out.Done, Completion{Token: o.token, Outcome: OutcomeNotDone, Status: message.Denied})
 		case len(f.ops) > 1:
 			o.alone = true
 			c.queue = append(c.queue, o)

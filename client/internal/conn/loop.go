@@ -382,6 +382,10 @@ func (l *loop) complete(d session.Completion) {
 func (l *loop) failure(k *Call, d session.Completion) *Error {
 	e := &Error{Outcome: d.Outcome}
 	switch {
+	case k.denial != nil && d.Outcome == session.OutcomeNotDone:
+		return k.denial
+	case k.denial != nil:
+		return k.abandoned(true)
 	case d.Blocked:
 		e.Cause = "timed out while the replicas held the operation back: it may be waiting for a transaction's lock, or for the keyspace's deletion; a delete of many keys waits until they are counted (" + l.m.Reachable() + ")"
 		e.Next = "repeat a large delete, whose count goes on, or use a longer timeout; otherwise see `tagma doctor`"

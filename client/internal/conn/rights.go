@@ -109,7 +109,7 @@ func (l *loop) enforce() {
 		if k.denial = refusal; refusal == nil {
 			k.denial = l.forbidden(k)
 		}
-		if k.denial == nil || k.left {
+		if k.denial == nil || k.left || refusal == nil && l.withdraw(k) {
 			continue
 		}
 		if ended = append(ended, k); k.watch != nil {
@@ -118,6 +118,18 @@ func (l *loop) enforce() {
 		}
 	}
 	l.leave(ended)
+}
+
+// withdraw takes back a write that was sent before the key turned read-only, so that its outcome becomes known.
+// It reports whether the core will end the call.
+func (l *loop) withdraw(k *Call) bool {
+	if l.r.table.Policy().Client(l.r.Signer.Public()).GrantsIn(l.s.Name).Highest() == machine.NoRight {
+		return false
+	}
+	l.eff.Reset()
+	underWay := l.core.Deny(k.token, &l.eff)
+	l.apply()
+	return underWay
 }
 
 // abandoned returns the error of a call that was cancelled or has lost its permission.

@@ -150,6 +150,36 @@ func TestConfinedAndReadOnlyKeys(t *testing.T) {
 	check(t, increment(ctx, app.Keyspace("secret")))
 }
 
+// The clients learn of the new policy only from the refusals of a put that they have sent.
+func TestFirstPutAfterAKeyTurnsReadOnlyIsDenied(t *testing.T) {
+	t.Parallel()
+	const demoted = 101
+	c, ctx := startCluster(t, oneGroup()), deadline(t)
+	c.grant(demoted, directory.Write)
+	o := client.Options{Key: key(demoted)}
+	app, served, witness := c.open(o), c.open(o), c.open(o).Keyspace("other")
+	relayed := c.open(client.Options{Key: key(demoted), Coordinators: []int{2}})
+	etcd := pb.NewKVClient(serveEtcd(t, served))
+	for _, x := range []*client.Client{app, served, relayed} {
+		check(t, increment(ctx, x))
+	}
+	c.grant(demoted, 0)
+	testcluster.Until(t, "the replicas refuse the key's writes", func() bool {
+		return errors.Is(increment(ctx, witness), client.ErrDenied)
+	})
+
+	if _, err := etcd.Put(ctx, &pb.PutRequest{Key: counter.Key}); status.Code(err) != codes.PermissionDenied {
+		t.Errorf("a put through the gateway: %v", err)
+	}
+	for _, x := range []*client.Client{app, relayed} {
+		_, err := x.Execute(ctx, kv.Put{Key: counter.Key})
+		wantDenied(t, "the first put", err)
+	}
+	c.grant(demoted, directory.Write)
+	testcluster.Await(t, func() error { return increment(ctx, app) })
+	wantCount(t, app, 4)
+}
+
 func TestRevokedKey(t *testing.T) {
 	t.Parallel()
 	const revoked = 101
