@@ -89,8 +89,9 @@ type Gateway struct {
 	counts  counts
 	lists   equalReads[wholeRange]
 	pages   equalReads[client.TablePage] // of /v1/range
-	checks  equalReads[kv.Result]        // of the rights of table watches, and of shared leases
+	checks  equalReads[kv.Result]        // of the rights to tables, and of shared leases
 	leases  leasePool                    // of the puts of /v1 that have a ttl
+	tables  tableCache                   // of /v1
 	rpcs    rpcMetrics
 	grpc    *grpc.Server
 	http    *http.Server

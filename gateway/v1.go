@@ -56,6 +56,7 @@ func (g *Gateway) newV1() http.Handler {
 				r = r.WithContext(metadata.NewIncomingContext(r.Context(), metadata.Pairs("authorization", token)))
 			}
 			x := &v1{g: g, w: w, r: r.WithContext(g.o.Client.ControlPlane().Soon(r.Context()))}
+			x.cache = &cacheUse{bypass: pattern == "GET /v1/watch"} // a stream cannot be repeated
 			defer x.logIfSlow(pattern, time.Now())
 			x.who, x.told = g.identify(r.Context())
 			x.c = x.who.as(g.o.Client)
@@ -66,8 +67,10 @@ func (g *Gateway) newV1() http.Handler {
 			if err == nil {
 				x.store, err = x.openStore()
 			}
-			if err == nil {
-				err = call.serve(x)
+			if err == nil && (r.Method == http.MethodPut || r.Method == http.MethodPost) {
+				err = call.serve(x) // it repeats only what follows the reading of the body
+			} else if err == nil {
+				err = x.withCurrentTables(func() error { return call.serve(x) })
 			}
 			if err != nil {
 				x.fail(err)
@@ -90,8 +93,10 @@ type v1 struct {
 	c     *client.Client
 	store store
 	told  func(error) error
+	cache *cacheUse
 
 	tableUser string // the name that the gateway vouches for to a table
+	isVouched bool   // the replicas have checked the login for this request
 	streaming bool   // the response's status is sent
 }
 
@@ -198,6 +203,10 @@ func (x *v1) put() error {
 	if err != nil {
 		return &refusal{http.StatusRequestEntityTooLarge, "the value is larger than 1.5 MiB, or than max-request-bytes if that is set"}
 	}
+	return x.withCurrentTables(func() error { return x.putValue(value) })
+}
+
+func (x *v1) putValue(value []byte) error {
 	key := []byte(x.r.PathValue("key"))
 	allowed, err := x.precondition(key)
 	if err != nil {

@@ -104,6 +104,26 @@ func (x *v1) batch() error {
 	if err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(x.r.Context(), batchTimeout)
+	defer cancel()
+	if err := x.runBatch(ctx, items, ttl); err != nil {
+		return err
+	}
+	again := slices.DeleteFunc(slices.Clone(items), func(item *batchItem) bool { return !x.blamesCache(item.err) })
+	if len(again) > 0 {
+		if err = x.reopenStore(); err == nil {
+			err = x.runBatch(ctx, again, ttl)
+		}
+		if err != nil && len(again) == len(items) { // otherwise the answer must say what was done
+			return err
+		}
+	}
+	_ = x.tellBatch(items) // fails only if the caller has gone
+	return nil
+}
+
+// runBatch sets the outcome of each item. If it fails, it has sent none.
+func (x *v1) runBatch(ctx context.Context, items []*batchItem, ttl int64) error {
 	var reads, writes []*batchItem
 	for _, item := range items {
 		if item.reads() {
@@ -113,11 +133,12 @@ func (x *v1) batch() error {
 		}
 	}
 	x.fanOut(len(items))
-	ctx, cancel := context.WithTimeout(x.r.Context(), batchTimeout)
-	defer cancel()
 	held := memory.NewHold(ctx)
 	if err := held.Set(len(writes) * batchWriteBytes); err != nil {
 		return err
+	}
+	for _, item := range items {
+		item.err = nil
 	}
 	var writing sync.WaitGroup
 	for _, item := range writes {
@@ -126,7 +147,6 @@ func (x *v1) batch() error {
 	(&batchReader{x: x, held: memory.NewHold(ctx)}).readAll(ctx, reads)
 	writing.Wait()
 	held.Release()
-	_ = x.tellBatch(items) // fails only if the caller has gone
 	return nil
 }
 

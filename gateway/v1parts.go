@@ -87,8 +87,10 @@ func (x *v1) checkKeyspaces(txn *txnparts.Txn, tokens v1Tokens) error {
 // because that may be all that protects the address.
 func (x *v1) openParts(txn *txnparts.Txn, tokens v1Tokens) (stores []store, err error) {
 	ctx := x.r.Context()
-	if x.tableUser, err = x.vouch(ctx); err != nil {
-		return nil, err
+	if slices.ContainsFunc(txn.Parts, func(p txnparts.Part) bool { return p.Store.Keyspace != x.g.keyspace }) {
+		if err := x.vouch(ctx); err != nil {
+			return nil, err
+		}
 	}
 	callers := map[string]*v1{x.g.keyspace: x}
 	for _, p := range txn.Parts {
@@ -96,7 +98,7 @@ func (x *v1) openParts(txn *txnparts.Txn, tokens v1Tokens) (stores []store, err 
 		if caller == nil {
 			caller = x.in(x.g.partners[p.Store.Keyspace], tokens[p.Store.Keyspace])
 			callers[p.Store.Keyspace] = caller
-			if caller.tableUser, err = caller.vouch(ctx); err != nil {
+			if err := caller.vouch(ctx); err != nil {
 				x.told = caller.told // which knows whether that token was valid
 				return nil, loginRefusal(p.Store.Keyspace, err)
 			}
@@ -120,7 +122,7 @@ func (x *v1) in(g *Gateway, token string) *v1 {
 	if token != "" {
 		headers.Set("authorization", token)
 	}
-	other := &v1{g: g, r: x.r}
+	other := &v1{g: g, r: x.r, cache: x.cache}
 	other.who, other.told = g.identify(metadata.NewIncomingContext(x.r.Context(), headers))
 	other.c = other.who.as(g.o.Client)
 	return other

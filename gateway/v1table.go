@@ -26,20 +26,21 @@ type store interface {
 }
 
 // openStore returns what the request addresses.
-func (x *v1) openStore() (_ store, err error) {
+func (x *v1) openStore() (store, error) {
 	if !x.r.URL.Query().Has("table") {
 		return x.c, nil
-	}
-	if x.tableUser, err = x.vouch(x.r.Context()); err != nil {
-		return nil, err
 	}
 	return x.openTable(x.r.Context(), x.r.URL.Query().Get("table"))
 }
 
-// vouch returns the name under which the caller may reach the keyspace's tables. That
+// vouch sets tableUser, the name under which the caller may reach the keyspace's tables. That
 // requires passing the keyspace's authentication, of which a table knows nothing.
-func (x *v1) vouch(ctx context.Context) (user string, err error) {
-	return x.vouched(x.c.Execute(ctx, kv.Access{Do: kv.AccessCheck}))
+func (x *v1) vouch(ctx context.Context) (err error) {
+	if !x.isVouched {
+		x.tableUser, err = x.vouched(x.g.check(ctx, x.c, x.who, "", kv.Access{Do: kv.AccessCheck}))
+		x.isVouched = err == nil
+	}
+	return err
 }
 
 // vouched takes the outcome of a check of the caller's login.
@@ -60,9 +61,16 @@ func (g *Gateway) check(ctx context.Context, c *client.Client, who login, table 
 	return result, err
 }
 
-func (x *v1) openTable(ctx context.Context, name string) (*client.Table, error) {
-	t, err := x.tableLogin().as(x.c).Table(ctx, name)
-	if err != nil || x.tableUser == "" {
+// openTable returns a table that acts for the caller, if the keyspace's authentication lets the caller reach it.
+func (x *v1) openTable(ctx context.Context, name string) (t *client.Table, err error) {
+	if err := x.vouch(ctx); err != nil {
+		return nil, err
+	}
+	key := tableAndUser{name, x.tableUser}
+	if t = x.cachedTable(key); t == nil {
+		t, err = x.g.tables.open(ctx, x.tableLogin().as(x.g.o.Client), key)
+	}
+	if err != nil || x.tableUser == "" || x.tableUser == kv.Root { // the user root always has the role root
 		return t, err
 	}
 	return t, x.requireRootIfOpen(ctx, name)

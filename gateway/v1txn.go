@@ -140,7 +140,12 @@ func (x *v1) txn() error {
 	if err != nil {
 		return err
 	}
-	reply, revision, err := x.runParts(&txn, in.Tokens)
+	var reply kv.TxnReply
+	var revision int64
+	err = x.withCurrentTables(func() (err error) {
+		reply, revision, err = x.runParts(&txn, in.Tokens)
+		return err
+	})
 	if errors.Is(err, kv.CodeTooManyOps) {
 		cause, next := advice.Split(err)
 		return advice.Wrap(err, advice.Join(next, "if it need not be atomic, use POST /v1/batch"), "%s", cause)
