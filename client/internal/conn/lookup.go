@@ -51,6 +51,9 @@ func (l *loop) follow() {
 	l.replies, l.answers, l.news, l.joining = nil, nil, nil, true
 	l.schedule()
 	clear(l.obstacles.replies)
+	if l.m.Config.Group != old.Config.Group && !l.s.path.IsMoving() { // the refusals were about an outdated route
+		clear(l.obstacles.reasons)
+	}
 	l.r.notify()
 }
 

@@ -381,6 +381,9 @@ func (l *loop) complete(d session.Completion) {
 
 func (l *loop) failure(k *Call, d session.Completion) *Error {
 	e := &Error{Outcome: d.Outcome}
+	if l.m.lacksQuorum() { // that is the cause, even during a move
+		l.obstacles.forgetMove()
+	}
 	switch {
 	case k.denial != nil && d.Outcome == session.OutcomeNotDone:
 		return k.denial

@@ -149,6 +149,17 @@ func (m *Members) Reachable() string {
 	return text
 }
 
+// lacksQuorum reports whether the links to so many members have failed that the others are no quorum.
+func (m *Members) lacksQuorum() bool {
+	left := len(m.Peers)
+	for _, p := range m.Peers {
+		if !p.Connected() && p.failed().text != "" {
+			left--
+		}
+	}
+	return left < m.Config.Size().Quorum()
+}
+
 // unreached is what to do if fewer than f+1 replicas are connected.
 func (m *Members) unreached() string {
 	if m.failing(transport.RefusedKey, 0) >= m.Config.Size().Weak() {

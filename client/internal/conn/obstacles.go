@@ -2,6 +2,7 @@ package conn
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 // last result. They explain a timeout, and one counts only if f+1 replicas give it.
 type obstacles struct {
 	replies     map[int]message.ReplyStatus       // by seat: the last reply that was no outcome
-	reasons     map[auth.PublicKey]control.Reason // by member of any group that was tried
+	reasons     map[auth.PublicKey]control.Reason // by member of the group, or of both groups of a move
 	sessionOpen bool                              // a request of the current session has executed
 }
 
@@ -26,6 +27,13 @@ func newObstacles() obstacles {
 func (o *obstacles) clear() {
 	clear(o.replies)
 	clear(o.reasons)
+}
+
+// forgetMove drops the refusals that would blame a move.
+func (o *obstacles) forgetMove() {
+	maps.DeleteFunc(o.reasons, func(_ auth.PublicKey, why control.Reason) bool {
+		return why == control.NotServed || why == control.Throttled
+	})
 }
 
 // concernsState reports whether a refusal is about the replica's own state, and so says nothing about the route.
@@ -43,7 +51,7 @@ func (l *loop) noteRefusal(from auth.PublicKey, group uint64, m *control.Refusal
 	l.s.path.Refused(from, group, m)
 	l.schedule()
 	seat := slices.Index(l.m.Config.Members, from)
-	if seat < 0 {
+	if seat < 0 || len(m.Keyspace) == 0 && group != l.m.Config.Group { // every keyspace gets a refusal that names none
 		return
 	}
 	l.obstacles.reasons[from] = m.Reason

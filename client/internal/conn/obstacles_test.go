@@ -62,3 +62,18 @@ func TestBlockedOperationPointsToLocks(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusalForAnotherGroupBlamesNoMove(t *testing.T) {
+	l := testLoop(t)
+	l.r.loops = []*loop{l}
+	k := &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)}
+	l.send(t, k)
+	for _, member := range l.m.Config.Members {
+		refusal := control.Packet{Group: 1, Body: &control.Refusal{Reason: control.NotServed}}
+		l.r.receive(nil, member, refusal.Frame(l.m.Config.Cluster))
+	}
+	l.step(l.core, k.deadline+1, nil)
+	if err := (<-k.done).Err; strings.Contains(err.Error(), "moving") {
+		t.Error(err)
+	}
+}
