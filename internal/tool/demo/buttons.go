@@ -74,6 +74,9 @@ func (d buttons) act(ctx context.Context, action console.Action, id int) error {
 	if i < 0 || !slices.Contains([]int{0, d.file.Nodes[i].PID}, NodePID(filepath.Join(d.dir, d.file.Nodes[i].Dir))) {
 		return advice.Refuse("control it from the terminal in which it runs", "the demo did not start node %d", id)
 	}
+	if err := d.checkEffect(action, d.file.Nodes[i]); err != nil {
+		return err
+	}
 	switch f := founding.GroupSize(d.genesis).F(); action {
 	case console.Corrupt:
 		if d.liars[id] == "" && len(d.liars) >= f {
@@ -96,6 +99,31 @@ func (d buttons) act(ctx context.Context, action console.Action, id int) error {
 		return nil
 	}
 	return d.launch(d.file, i, d.exits)
+}
+
+// checkEffect refuses an action that would change nothing that the user can see.
+func (d buttons) checkEffect(action console.Action, n Node) error {
+	dir := filepath.Join(d.dir, n.Dir)
+	var row *directory.Node
+	if known := d.newestDirectory(); known != nil {
+		row = known.Node(n.ID)
+	}
+	switch {
+	case action == console.Replace:
+	case action == console.Kill:
+		if NodePID(dir) == 0 {
+			return advice.Refuse("choose a node that runs", "node %d has already stopped", n.ID)
+		}
+	case d.expelled(n.ID):
+		return advice.Refuse("press Replace to start a node with a new key",
+			"node %d cannot start, because it was removed for lying", n.ID)
+	case d.keyRetired(dir):
+		return advice.Refuse("press Add node for another one", "node %d cannot start, because its key is retired", n.ID)
+	case action == console.Corrupt && row != nil && len(row.Groups) == 0:
+		return advice.Refuse("corrupt a node that is in a group",
+			"node %d is a spare, so it has no results to lie about", n.ID)
+	}
+	return nil
 }
 
 // stop ends a node's process, if it runs, and waits for that. Signals fail only if it has exited.
