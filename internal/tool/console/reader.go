@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
 	"github.com/tagma-db/tagma/internal/tool/moment"
 	"github.com/tagma-db/tagma/kv"
@@ -89,8 +90,20 @@ func (c *connection) reader(r *http.Request) (x reader, err error) {
 	return x, err
 }
 
+// namesNoTable reports whether the console's key has no table of a name.
+func namesNoTable(err error) bool {
+	return errors.Is(err, client.ErrNoTable) || errors.Is(err, client.ErrTableArgument) || errors.Is(err, client.ErrDenied)
+}
+
+// openTable also takes the long name of a DynamoDB table, which is stored under a shorter one.
 func (x *reader) openTable(ctx context.Context, name string) (err error) {
-	if x.table, err = x.holder.Table(ctx, name); err != nil {
+	x.table, err = x.holder.Table(ctx, name)
+	if short := store.StoredName(name); short != name && namesNoTable(err) {
+		if t, failed := x.holder.Table(ctx, short); !namesNoTable(failed) {
+			x.table, err = t, failed
+		}
+	}
+	if err != nil {
 		return err
 	}
 	if x.items, err = dynamoitems.SchemaOf(ctx, x.table); err != nil {
@@ -142,7 +155,7 @@ func (x *reader) page(ctx context.Context, op kv.Range) (_ kv.RangeReply, revisi
 		if err != nil {
 			return kv.RangeReply{}, 0, err
 		}
-		op.Revision, op.Before, op.Part = m.Revision, m.Before, true
+		op.Revision, op.Before, op.Part = cmp.Or(m.Revision, op.Revision), m.Before, true
 		reply, present, err := x.holder.Range(ctx, op)
 		return reply, cmp.Or(op.Revision, present), err
 	}

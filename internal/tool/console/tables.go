@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -108,9 +109,11 @@ func (c *connection) tables(r *http.Request) (tablePage, error) {
 
 func (r ranking) find(text string) tablePage {
 	page := tablePage{coverage: coverageOf(r.sources), Tables: []datasetRow{}, Keyspaces: []datasetRow{}, Complete: r.listing.complete, Claims: len(r.sources.Claims)}
+	short := store.StoredName(text) // of a DynamoDB table with a long name
 	text = strings.ToLower(text)
 	for _, row := range r.rows {
-		if !strings.Contains(strings.ToLower(row.Name), text) && !strings.Contains(strings.ToLower(row.Keyspace), text) {
+		named := row.Name == short || strings.Contains(strings.ToLower(row.Name), text)
+		if !named && !strings.Contains(strings.ToLower(row.Keyspace), text) {
 			continue
 		}
 		list, total := &page.Keyspaces, &page.TotalKeyspaces
@@ -154,7 +157,11 @@ func (c *connection) shards(r *http.Request) (shardPage, error) {
 		return shardPage{}, err
 	}
 	wanted := address{r.FormValue("keyspace"), r.FormValue("table")}
-	at := slices.IndexFunc(ranked.rows, func(row datasetRow) bool { return row.Table && row.Address == wanted })
+	isWanted := func(row datasetRow) bool { return row.Table && row.Address == wanted }
+	if !slices.ContainsFunc(ranked.rows, isWanted) {
+		wanted.Table = store.StoredName(wanted.Table)
+	}
+	at := slices.IndexFunc(ranked.rows, isWanted)
 	if at < 0 && !ranked.listing.complete {
 		return shardPage{}, errors.New("some groups do not answer, or the console's client key may not read this table; see the view Groups")
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
@@ -167,6 +168,32 @@ func TestTableIsNotIdleWhileOneOfItsGroupsIsSilent(t *testing.T) {
 		row := datasetRow{dataset: datasetOf("shop/tables/t/"), Groups: []uint64{group}, home: "shop/tables/t/"}
 		if row.measure(all, true); row.Rate != want {
 			t.Errorf("a table in group %d has the rate %v", group, row.Rate)
+		}
+	}
+}
+
+func TestDynamoDBTableIsFoundByItsLongName(t *testing.T) {
+	t.Parallel()
+	c, d, _ := newConsole(t)
+	native := strings.Repeat("n", store.MaxStoredName)
+	long, longer := strings.Repeat("L", store.MaxStoredName), strings.Repeat("l", 255)
+	names := map[string]string{native: native, long: store.StoredName(long), longer: store.StoredName(longer)}
+	for name, stored := range names {
+		o := client.TableOptions{TableLayout: client.TableLayout{Shards: 1}}
+		table, err := c.Client.CreateTable(t.Context(), stored, o)
+		check(t, err)
+		_, _, err = table.Put(t.Context(), kv.Put{Key: []byte(name)})
+		check(t, err)
+	}
+	for name, stored := range names {
+		if page := get[keyPage](t, d, "keys?table="+name); len(page.Keys) != 1 || page.Keys[0].Key.Text != name {
+			t.Errorf("table %s has the keys %+v", name, page.Keys)
+		}
+		if page := get[shardPage](t, d, "shards?keyspace=default&table="+name); page.Table.Name != stored {
+			t.Errorf("table %s has the page of %s", name, page.Table.Name)
+		}
+		if page := get[tablePage](t, d, "tables?find="+name); len(page.Tables) != 1 || page.Tables[0].Name != stored {
+			t.Errorf("a search for %s finds %+v", name, page.Tables)
 		}
 	}
 }

@@ -101,6 +101,9 @@ func storedName(name string) string {
 	return fmt.Sprintf("%s.%x", name[:keptOfLongName], sum[:MaxStoredName/4])
 }
 
+// StoredName returns the name of the Tagma table that holds a DynamoDB table.
+func StoredName(name string) string { return storedName(name) }
+
 // open reads a table afresh. With errNoSchema and errHalfDeleted it returns a Table that has only its handle.
 func (s *Store) open(ctx context.Context, stored string) (*Table, error) {
 	rows, err := s.client.Table(ctx, stored)
