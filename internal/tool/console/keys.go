@@ -74,7 +74,8 @@ type keyPage struct {
 	At       string   `json:"at,omitempty"`        // the time at which the keys were read, in RFC 3339
 	MaySplit bool     `json:"may_split,omitempty"` // at that time, a transaction across shards can appear in part
 	Keys     []keyRow `json:"keys"`
-	Next     string   `json:"next"` // ID of the key at which the next page starts
+	Next     string   `json:"next"`              // ID of the key at which the next page starts
+	Limited  bool     `json:"limited,omitempty"` // the user may read only a part of the range
 
 	// Only a DynamoDB table has these.
 	ItemKey []string `json:"item_key,omitempty"` // the names of the partition key and the sort key
@@ -106,10 +107,17 @@ func (c *connection) keys(r *http.Request) (keyPage, error) {
 		op.Key = x.key
 	}
 	reply, revision, err := x.page(r.Context(), op)
+	user := viewerOf(r, c.options).User
+	limited := user != "" && errors.Is(err, kv.CodeDenied)
+	if limited {
+		reply, revision, err = x.readablePage(r.Context(), user, op)
+	}
 	if err != nil {
 		return keyPage{}, err
 	}
-	return x.showPage(reply, revision), nil
+	page := x.showPage(reply, revision)
+	page.Limited = limited
+	return page, nil
 }
 
 func (x *reader) showPage(reply kv.RangeReply, revision int64) keyPage {

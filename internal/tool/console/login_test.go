@@ -133,8 +133,8 @@ func TestLogin(t *testing.T) {
 	c.gets(root, http.StatusNotFound, "receipt?key=YQ")
 	c.gets(watcher, http.StatusOK, clusterRoutes)
 	c.gets(watcher, http.StatusForbidden, "keys keys?prefix=public/")
-	c.gets(app, http.StatusOK, "session keys?prefix=public/ keys?prefix=public/&at=1ms")
-	c.gets(app, http.StatusForbidden, clusterRoutes+" shards keys keys?at=1ms history?key=YQ")
+	c.gets(app, http.StatusOK, "session keys keys?at=1ms keys?prefix=public/ keys?prefix=public/&at=1ms")
+	c.gets(app, http.StatusForbidden, clusterRoutes+" shards keys?prefix=first keys?prefix=first&at=1ms history?key=YQ")
 
 	brief := c.logIn("app")
 	c.gate.sessions.use(brief.Value, c.gate.now()).logins.TTLMillis = 1 // as if login-ttl had been turned off since
