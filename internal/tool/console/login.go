@@ -102,6 +102,9 @@ type viewer struct {
 	Keyspace string `json:"keyspace"` // in which the key browser starts and, with Login, stays
 	Login    bool   `json:"login"`
 	Cluster  bool   `json:"cluster"` // may see the views of the cluster
+	// Unconfirmed says that the keyspace has not answered the last check of the login. It is all
+	// that a user without the views of the cluster learns of an outage.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 
 	salt [16]byte
 }
@@ -159,13 +162,13 @@ func (g *gate) identify(token string, n need) (viewer, error) {
 	if g.now().Sub(s.confirmed) > outageGrace {
 		return viewer{}, errNoSession
 	}
-	return viewer{s.user, g.dialer.options.keyspace(), true, s.seesCluster, s.salt}, nil
+	return viewer{s.user, g.dialer.options.keyspace(), true, s.seesCluster, s.unanswered, s.salt}, nil
 }
 
 // confirm asks the replicas whether a login still holds, and for its role. It returns
 // errNoSession if they say no, and another error if they do not answer.
-func (g *gate) confirm(s *session) error {
-	defer func() { s.asked = g.now() }()
+func (g *gate) confirm(s *session) (err error) {
+	defer func() { s.asked, s.unanswered = g.now(), err != nil }()
 	return g.dialer.with(func(c *connection) error {
 		ctx, cancel := context.WithTimeout(c.ctx, g.timeout)
 		defer cancel()

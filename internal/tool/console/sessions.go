@@ -26,6 +26,7 @@ type session struct {
 	mu          sync.Mutex          // held while the replicas are asked
 	logins      machine.LoginPolicy // as of the first confirmation
 	seesCluster bool
+	unanswered  bool      // the last check has failed
 	confirmed   time.Time // when the replicas last confirmed the login
 	asked       time.Time // when they last answered or timed out
 }

@@ -2,18 +2,20 @@
 import { h } from "./dom.js";
 import { mayBrowse } from "./keys.js";
 import { nodeMap } from "./nodes.js";
-import { hashSpace, ownership, query, state, unavailable, unseen } from "./state.js";
+import { figuresAreOld, hashSpace, oldSince, ownership, query, state, unavailable, unseen } from "./state.js";
 import {
   badge, bytes, card, chart, count, empty, groupColour, groupName, heading, link, loaded, maxRows, meter, millis, number, omitted, percent, prose, sentence, table, tone,
 } from "./widgets.js";
 
 export function overview() {
   const last = state.samples.at(-1);
-  const percentiles = last?.latency ? `ms for the slowest 1%, median ${number(last.p50)} ms` : "ms for the slowest 1%";
+  const current = !oldSince("activity");
+  const hasLatency = !figuresAreOld(); // the worst group is one that does not answer
+  const percentiles = hasLatency && last?.latency ? `ms for the slowest 1%, median ${number(last.p50)} ms` : "ms for the slowest 1%";
   return [
     unavailableData(),
-    h("div.charts", chart("Writes", "per second", state.samples, "writes"), chart("Reads", "per second", state.samples, "reads"),
-      chart(state.activity.groups.length > 1 ? "Worst write latency" : "Write latency", percentiles, state.samples, "latency")),
+    h("div.charts", chart("Writes", "per second", state.samples, "writes", current), chart("Reads", "per second", state.samples, "reads", current),
+      chart(state.activity.groups.length > 1 ? "Worst write latency" : "Write latency", percentiles, state.samples, "latency", hasLatency)),
     nodeMap(),
     card("Seen by this page", ["the cluster's own history is under ", h("a", { href: "#events" }, "Events")], state.events.length
       ? h("ul.events", state.events.map((e) => h(`li.${tone(e.verdict)}`, h("time", e.time), h("i"), e.text)))
@@ -55,7 +57,7 @@ function groupRow(g, survey) {
   const seat = (r) => h(`span.seat.${tone(r.verdict)}`, { title: r.reason }, working && r.role === "primary" && "★ ", r.id, ["bad", "warn"].includes(tone(r.verdict)) && ` ${r.verdict}`);
   return [groupName(g.group), badge(kind, text), !working ? "–" : survey.can_lose ? count(survey.can_lose, "more fault") : "no more faults",
     (survey?.replicas ?? g.nodes.map((id) => ({ id }))).map(seat), percent(g.share), g.bytes >= 0 ? bytes(g.bytes) : "–", number(g.writes), number(g.reads),
-    h("span.figure", { title: `p50 ${millis(g.p50_us)}, p90 ${millis(g.p90_us)}` }, millis(g.p99_us)), survey?.view ?? "–", g.changes.join("; ") || "–"];
+    survey && !working ? "–" : h("span.figure", { title: `p50 ${millis(g.p50_us)}, p90 ${millis(g.p90_us)}` }, millis(g.p99_us)), survey?.view ?? "–", g.changes.join("; ") || "–"];
 }
 
 export function moves() {

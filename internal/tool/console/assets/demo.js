@@ -39,11 +39,11 @@ export const nodeButtons = (id, verdict) =>
   state.activity.demo && h("div.buttons", button("kill", id), verdict === "lying" ? button("replace", id, { primary: true }) : button("corrupt", id), button("restart", id));
 
 // clusterButtons returns the banner's buttons. While a node lies, the main one replaces it.
-export const clusterButtons = (liar) =>
+export const clusterButtons = (liar, isReplaced) =>
   state.activity?.demo && h("div.buttons",
     h("button", { id: "traffic", title: "Write and read keys in the keyspaces tagma-sample-*", onclick: toggleTraffic }, traffic ? "Stop traffic" : "Start traffic"),
     button("add", "", { primary: liar === undefined }),
-    liar !== undefined && button("replace", liar, { primary: true, id: "remedy", label: `Replace node ${liar}` }));
+    liar !== undefined && button("replace", liar, { primary: true, id: "remedy", label: isReplaced ? `Give node ${liar} a new key` : `Replace node ${liar}` }));
 
 // showFailure keeps an error in view until the user dismisses it.
 export function showFailure(error) {

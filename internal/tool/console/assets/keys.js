@@ -1,9 +1,7 @@
 // The key browser.
 import { h } from "./dom.js";
-import { changed, query, refresh, request, route, state } from "./state.js";
+import { changed, figuresAreOld, query, refresh, request, route, state } from "./state.js";
 import { badge, bytes, clockTime, count, empty, heading, link, loaded, table } from "./widgets.js";
-
-const prefixHint = "If you may read only some keys, enter their prefix.";
 
 const maxEarlierPages = 20; // whose starts the URL keeps
 
@@ -20,8 +18,7 @@ export function keys() {
   // Paging keeps the time to which an age has resolved.
   const pinned = listed?.value?.at ?? at;
   const here = (changes) => link("keys", { ...source, prefix, sort, at: pinned, from, back, ...changes });
-  const denied = listed?.status === 403 && state.viewer.user;
-  const needsPrefix = denied && state.viewer.login && !prefix && !name && source.keyspace === state.viewer.keyspace;
+  const noRights = listed?.status === 403 && state.viewer.login && !prefix && !from && !name && source.keyspace === state.viewer.keyspace;
   const itemKey = listed?.value?.item_key;
   return [
     form(source, { prefix, sort, at }, itemKey),
@@ -29,8 +26,8 @@ export function keys() {
       listed.value.may_split && "That is before the last upgrade, so a transaction across shards can appear in part. ",
       h("a", { href: here({ at: "", ...(key && { key }) }) }, "Show the present")),
     h("div.halves",
-      h("section.card", { id: "key-list" }, needsPrefix ? empty("You may not list all keys", prefixHint) : loaded(listed, (page) => keyList(page, listed.askedAt, source, here)),
-        denied && !needsPrefix && !name && h("p.muted", prefixHint)),
+      h("section.card", { id: "key-list" }, noRights ? empty("You may not read any keys", "Ask the user root for a role that may read some.")
+        : loaded(listed, (page) => keyList(page, listed.askedAt, source, here))),
       h("section.card", { id: "key-history" }, key ? keyHistory({ ...source, key }, at, here)
         : empty(itemKey ? "Select an item" : "Select a key", `Its ${itemKey ? "attributes" : "value"} and its earlier versions appear here.`))),
   ];
@@ -84,13 +81,15 @@ function keyList(page, askedAt, source, here) {
   const choose = (k, text) => h("a.key", { href: here({ key: k.id }), "aria-current": k.id === key, onclick: showHistory }, text);
   const noun = page.item_key ? "items" : "keys";
   const inTable = page.revision === "0";
+  const age = figuresAreOld() && !page.at ? `as of ${clockTime(askedAt)}, and may be old` : `confirmed by a quorum at ${clockTime(askedAt)}`;
   return [
-    heading(page.item_key ? "Items" : "Keys", `${!inTable ? `at revision ${page.revision}` : page.item_key ? "of a DynamoDB table, in scan order" : "of all shards"}, confirmed by a quorum at ${clockTime(askedAt)}`,
+    heading(page.item_key ? "Items" : "Keys", `${!inTable ? `at revision ${page.revision}` : page.item_key ? "of a DynamoDB table, in scan order" : "of all shards"}, ${age}`,
       inTable && !page.at && h("button", { id: "refresh", onclick: () => refresh("keys", "history") }, "Refresh")),
+    page.limited && h("p.muted", `This list has only the keys that user ${state.viewer.user} may read.`),
     !page.keys.length ? empty(page.next ? `No ${noun} on this page` : `No ${noun}`, prefix && (page.item_key ? "Enter a whole partition key." : "Try a shorter prefix."))
       : page.item_key ? table([...page.item_key, "Other attributes"], page.keys.map((k) => itemRow(k, page.item_key.length, choose)))
         : table(["Key", inTable ? "Revision in its shard" : "Revision"], page.keys.map((k) => [choose(k, k.key.text), k.revision])),
-    !page.keys.length && !inTable && !prefix && !page.next && !state.viewer.login && relatedTables(source.keyspace),
+    !page.keys.length && !inTable && !prefix && !page.next && !page.limited && !state.viewer.login && relatedTables(source.keyspace),
     page.skipped > 0 && h("p.muted", `This page leaves out ${count(page.skipped, "row")} without a valid item.`),
     pageLinks(page.next, here),
   ];

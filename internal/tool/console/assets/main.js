@@ -7,7 +7,7 @@ import { clients, tables } from "./load.js";
 import { loginForm, logoutButton } from "./login.js";
 import { nodes } from "./nodes.js";
 import { cluster, events } from "./records.js";
-import { failure, oldSince, route, startPolling, state, unavailable, unseen } from "./state.js";
+import { failure, lacksQuorum, oldSince, route, startPolling, state, unavailable, unseen } from "./state.js";
 import { clockTime, count, prose, sentence } from "./widgets.js";
 
 const clusterViews = { overview, nodes, groups, tables, clients, moves, events, cluster, evidence, keys };
@@ -18,8 +18,11 @@ function nodesThatAre(verdict) {
   return [...state.verdicts.values()].filter((r) => r.verdict === verdict).map((r) => r.id).concat(seatless).sort((a, b) => a - b);
 }
 
+// isReplaced reports whether other nodes have taken all replicas of a liar.
+const isReplaced = (id) => state.health.liars.some((l) => l.node === id && l.standing === "convicted" && !l.seats);
+
 function describeNodes(verdict) {
-  const ids = nodesThatAre(verdict);
+  const ids = nodesThatAre(verdict).filter((id) => !isReplaced(id));
   if (ids.length > 5) return `${ids.length} nodes are ${verdict}`;
   if (ids.length > 1) return `nodes ${new Intl.ListFormat("en-GB").format(ids.map(String))} are ${verdict}`;
   return ids.length ? `node ${ids[0]} is ${verdict}` : [];
@@ -35,7 +38,8 @@ function summary() {
   const outlook = lines.map((line) => ` ${sentence(line)}.`).join("");
   const links = [...new Set(groups.flatMap((g) => g.missing_links ?? []).map((ends) => ends.join(" and ")))];
   const cuts = links.length > 1 ? [`${links.length} links between nodes are missing`] : links.map((ends) => `the link between nodes ${ends} is missing`);
-  const named = ["lying", "down", "silent", "diverged", "repairing", "slow"].flatMap(describeNodes).concat(cuts);
+  const named = ["lying", "down", "silent", "diverged", "repairing", "slow"].flatMap(describeNodes)
+    .concat(nodesThatAre("lying").filter(isReplaced).map((id) => `node ${id} lied and was replaced`), cuts);
   const faults = sentence(named.join(", ")) || "Not healthy";
   const lost = groups.filter(unavailable);
   if (lost.length) {
@@ -65,9 +69,15 @@ function summary() {
 // ageNotice stands above every view whose figures may not be the present ones.
 function ageNotice() {
   if (oldSince()) return h("p.advice.warn", `These figures are old: they are from ${clockTime(oldSince())} or earlier.`);
-  const lost = state.health?.groups.some((g) => unavailable(g) || g.unconfirmed);
-  return lost && h("p.advice.warn", "Some figures are old: a group without a quorum cannot confirm its data or its load.");
+  return lacksQuorum() && h("p.advice.warn", "Some figures are old: a group without a quorum cannot confirm its data or its load.");
 }
+
+const replacementNoticeMillis = 600_000;
+
+// replacements names the liars that have recently made way for a node with a new key.
+const replacements = () =>
+  [...state.liars].filter(([, l]) => Date.now() - l.replacedAt < replacementNoticeMillis).map(([id, l]) =>
+    h("p", `Node ${id} lied and was replaced at ${clockTime(l.replacedAt)}. It has a new key.`));
 
 // remedy tells the user of a read-only console what to do about a lying node.
 function remedy(liar) {
@@ -97,8 +107,8 @@ function render() {
   fill("nav", Object.keys(views).map((name) =>
     h("a", { href: `#${name}`, "aria-current": name === current && "page" }, sentence(name), counts[name] > 0 && h("b", counts[name]))));
   fill("identity", a && [h("b", a.name), h("code", a.cluster), !a.demo && !viewer.login && h("span", "read-only")], viewer && [viewer.user && h("span", `user ${viewer.user}`), logoutButton()]);
-  fill("banner", banner && h(`div.${tone}`, h("div", h("h1", title), h("p", prose(text)), a?.warning && h("p.muted", sentence(a.warning), "."),
-    liars.length > 0 && a && !a.demo && remedy(liars[0])), clusterButtons(liars[0])));
+  fill("banner", banner && h(`div.${tone}`, h("div", h("h1", title), h("p", prose(text)), replacements(), a?.warning && h("p.muted", sentence(a.warning), "."),
+    liars.length > 0 && a && !a.demo && remedy(liars[0])), clusterButtons(liars[0], liars.length > 0 && isReplaced(liars[0]))));
   fill("age", ageNotice());
   fill("view", (a || keysOnly) && views[current]());
   fill("toast", toast());

@@ -13,7 +13,8 @@ function describe(n) {
   const { verdict, reason } = state.verdicts.get(n.id) ?? { verdict: n.convicted ? "lying" : n.groups.length ? "checking" : vitals ? "spare" : "down" };
   const trouble = tone(verdict) === "bad" || tone(verdict) === "warn" ? 1 + severity({ verdict }) : Number(n.state !== "active");
   const load = verdict === "down" ? -1 : n.load; // the figure is that of its groups
-  return { ...n, load, vitals, verdict, reason, trouble, latency: state.activity.latencies[n.id] };
+  const stalled = state.health?.groups.some((g) => unavailable(g) && n.groups.includes(g.group)); // its latency is from before that
+  return { ...n, load, vitals, verdict, reason, trouble, latency: stalled ? undefined : state.activity.latencies[n.id] };
 }
 
 const worstFirst = () => state.activity.nodes.map(describe).sort((a, b) => b.trouble - a.trouble);

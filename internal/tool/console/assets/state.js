@@ -20,6 +20,7 @@ export const state = {
   askedAt: new Map(), // by path: when the requests began that have brought the two above
   heardAt: Date.now(), // when the console's process last answered
   verdicts: new Map(), // by node ID: its worst replica
+  liars: new Map(), // by node ID: the key with which it has lied, and when the page saw it replaced
   samples: [],
   events: [], // newest first
   transfers: [], // ranges and replicas that have moved, newest first
@@ -32,8 +33,9 @@ export const pause = (millis) => new Promise((resolve) => setTimeout(resolve, mi
 export const failure = () => [...state.failures.values()].find(Boolean);
 
 // oldSince returns the time of the figures, if that is not recent. A request that hangs gives no error for a long time.
-export function oldSince() {
-  const oldest = Math.min(state.heardAt, ...state.askedAt.values());
+// With a path, it considers only the figures of that poll.
+export function oldSince(path) {
+  const oldest = Math.min(state.heardAt, ...(path ? [state.askedAt.get(path)] : state.askedAt.values()));
   return failure() || Date.now() - oldest > maxAgeMillis ? oldest : undefined;
 }
 
@@ -126,7 +128,7 @@ export async function startPolling() {
     if (state.needsLogin) return;
     if (value) break;
   }
-  if (state.viewer.login) poll("session", 5000, (now) => now.cluster !== state.viewer.cluster && location.reload());
+  if (state.viewer.login) poll("session", state.viewer.cluster ? 5000 : 2000, takeSession);
   if (!state.viewer.cluster) return;
   state.askedAt.set("activity", Date.now()).set("health", Date.now());
   poll("activity", 1000, takeActivity);
@@ -139,6 +141,11 @@ function record(list, entry) {
 }
 
 const note = (text, verdict) => record(state.events, { text, verdict });
+
+function takeSession(now) {
+  if (now.cluster !== state.viewer.cluster) location.reload();
+  state.viewer = now;
+}
 
 function takeActivity(now, askedAt) {
   state.askedAt.set("activity", askedAt);
@@ -157,10 +164,18 @@ function takeActivity(now, askedAt) {
     if (!known.has(n.id)) note(`Node ${n.id} was added`);
     else if (known.get(n.id).key !== n.key) note(`Node ${n.id} has a new key`);
     if (n.convicted && !known.get(n.id)?.convicted) note(`Node ${n.id} was convicted of lying`, "lying");
+    noteLiar(n);
     if (n.convicted && n.groups.length < known.get(n.id)?.groups.length) note(`Node ${n.id} lost a replica, and has ${n.groups.length || "none"} left`, "ok");
   }
   noteTransfers(ownership(before), ownership(now));
   noteNewReplicas(before, now);
+}
+
+// noteLiar follows a node from its lie to its replacement, after which the cluster's state has no trace of it.
+function noteLiar(n) {
+  const liar = state.liars.get(n.id);
+  if (n.convicted || (!liar && state.verdicts.get(n.id)?.verdict === "lying")) state.liars.set(n.id, { key: n.key });
+  else if (liar && liar.key !== n.key) liar.replacedAt ??= Date.now();
 }
 
 function noteNewReplicas(before, now) {
@@ -197,6 +212,13 @@ export const unseen = (g) => g.state === "unknown" || !!g.unconfirmed;
 
 // unavailable reports whether a group cannot order requests.
 export const unavailable = (g) => ["no quorum", "not answering", "states differ"].includes(g.state) && !unseen(g);
+
+// lacksQuorum reports whether some group cannot confirm its figures to the console.
+export const lacksQuorum = () =>
+  state.health ? state.health.groups.some((g) => unavailable(g) || unseen(g)) : !!state.viewer?.unconfirmed;
+
+// figuresAreOld reports whether the page says that some or all of its figures are old.
+export const figuresAreOld = () => !!oldSince() || lacksQuorum();
 
 function takeHealth(now, askedAt) {
   state.askedAt.set("health", askedAt);

@@ -47,8 +47,8 @@ export function loaded(result, show) {
 export const maxRows = 300;
 export const omitted = (total, command) => total > maxRows && h("p.muted", `${number(total - maxRows)} more are not shown; see `, h("code", command));
 
-// chart plots one field of the samples. A null value leaves a gap.
-export function chart(title, unit, samples, field) {
+// chart plots one field of the samples. A null value leaves a gap. Unless it is current, the last one gets no figure.
+export function chart(title, unit, samples, field, current) {
   const last = samples.at(-1);
   const span = Math.max(10_000, last ? last.time - samples[0].time : 0);
   const peak = Math.max(0, ...samples.map((s) => s[field]));
@@ -60,7 +60,7 @@ export function chart(title, unit, samples, field) {
   const lines = runs.filter((run) => run.length > 1);
   return h("section.card.chart", { id: field },
     heading(title, `last ${Math.round(span / 1000)} s · peak ${number(peak)}`),
-    h("p", h("b", Number.isFinite(last?.[field]) ? number(last[field]) : "–"), h("span.muted", ` ${unit}`)),
+    h("p", h("b", current && Number.isFinite(last?.[field]) ? number(last[field]) : "–"), h("span.muted", ` ${unit}`)),
     h("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": true },
       h("path.area", { d: lines.map((run) => `M${run.join(" ")}V100H${run[0][0]}Z`).join("") }),
       h("path.line", { d: lines.map((run) => `M${run.join(" ")}`).join("") })));

@@ -78,6 +78,24 @@ func TestEvictedZoneIsShown(t *testing.T) {
 	p.see("#banner h1", "Node 4 is down")
 }
 
+func TestSpareReplacesALiar(t *testing.T) {
+	url, _ := newDemo(t).serve("demo", "--spare")
+	p := newPage(t)
+	p.open(url)
+	p.see("#node4", "spare")
+	p.click("#corrupt4")
+	p.see("#toast", "Node 4 is a spare")
+	p.press("#corrupt2")
+	p.see("#banner h1", "Node 2 lied and was replaced")
+	p.see("#node2", "no longer answers")
+	p.click("#restart2")
+	p.see("#toast", "removed for lying")
+	p.see("#remedy", "Give node 2 a new key")
+	p.press("#remedy")
+	p.see("#banner h1", "Healthy")
+	p.see("#banner", "Node 2 lied and was replaced at")
+}
+
 func otherSitesAreRefused(d *demo, p *page, printed string) {
 	url, _, _ := strings.Cut(printed, "/?")
 	p.open(url + "/api/keys")
@@ -134,6 +152,8 @@ func loseTheQuorum(d *demo, p *page) {
 	d.tagma("table", "create", "growing")
 	p.press("#kill3")
 	p.see("#banner", "Node 3 is down")
+	p.click("#kill3")
+	p.see("#toast", "Node 3 has already stopped")
 	faulty := testcluster.NewCLI(d, testcluster.Program(d, "internal/tool/console/testdata/faultynode")).Start(filepath.Join(d.dir, "node-3"), markup("state"))
 	p.seeAsText("#node3", markup("state"))
 	_ = faulty.Stop(syscall.SIGTERM) // the error reports the signal
@@ -192,6 +212,7 @@ func catchALiar(p *page) {
 	p.see("#node2 .primary", "Replace")
 	p.press("#remedy")
 	p.see("#banner", "Healthy")
+	p.see("#banner", "Node 2 lied and was replaced at")
 	p.see("#banner .primary", "Add node")
 }
 

@@ -1,6 +1,7 @@
 package browsertest
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -9,18 +10,20 @@ import (
 // noticeTime is how soon the page must say that its figures are old.
 const noticeTime = 10 * time.Second
 
-var views = []string{"overview", "nodes", "groups", "tables", "clients", "moves", "events", "cluster", "evidence", "keys"}
-
-// seeOldFigures waits for the notice in the open view, and then finds it in all others.
+// seeOldFigures waits for the notice in the open view, and then finds it in all others that the page offers.
 func (p *page) seeOldFigures(fault time.Time) {
 	p.Helper()
 	p.see("#age", "figures are old")
 	if took := time.Since(fault); took > noticeTime {
 		p.Errorf("the page calls its figures old only after %v", took)
 	}
-	for _, name := range views {
+	p.await("!document.querySelector('#view').innerText.includes('confirmed by a quorum')")
+	views := p.eval("[...document.querySelectorAll('nav a')].map(a => a.hash.slice(1))")
+	for name := range strings.SplitSeq(views, ",") {
 		p.view(name)
-		p.see("#age", "figures are old")
+		if notice := p.eval("document.querySelector('#age').innerText"); !strings.Contains(notice, "figures are old") {
+			p.Errorf("the view %s has the notice %q", name, notice)
+		}
 	}
 }
 
@@ -45,8 +48,14 @@ func TestLostQuorumMakesFiguresOld(t *testing.T) {
 
 	p.goTo("tables", "keyspace", "default", "table", "unlisted")
 	p.see("#view", "Some groups do not answer")
-	p.view("overview")
+	p.see("#age", "figures are old")
 	p.see("#banner", "No quorum")
+	for _, name := range []string{"groups", "nodes"} {
+		p.view(name)
+		p.await(`[...document.querySelectorAll('#view th')].every((title, i) => !/^(Latency|p50|p99)/i.test(title.innerText) ||
+			[...document.querySelectorAll('#view tbody tr')].every(row => row.cells[i].innerText === '–'))`)
+	}
+	p.view("overview")
 	p.see("#latency b", "–")
 	p.press("#restart1")
 	p.press("#restart3")
@@ -64,6 +73,8 @@ func TestStoppedConsoleMakesFiguresOld(t *testing.T) {
 	defer func() { _ = console.Cmd.Process.Signal(syscall.SIGCONT) }() // or it could not be stopped after a failure
 	p.seeOldFigures(time.Now())
 	p.see("#banner", "Not connected")
+	p.view("overview")
+	p.see("#writes b", "–")
 	check(t, console.Cmd.Process.Signal(syscall.SIGCONT))
 	p.seeCurrentFigures()
 }

@@ -72,7 +72,7 @@ func TestScreenshotsOfFourNodes(t *testing.T) {
 	p.see("form.login", "Log in")
 	p.save("4-login")
 	p.logIn("app", password)
-	p.see("#key-list", "prefix")
+	p.see("#key-list", "may read")
 	p.save("4-login-limited")
 	p.click("#logout")
 	p.logIn("root", password)
