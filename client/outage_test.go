@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -38,7 +39,7 @@ func TestOutageIsNotBlamedOnAFinishedMove(t *testing.T) {
 		_, _, readErr := reader.Get(ctx, []byte("k"))
 		_, _, writeErr := writer.Put(ctx, kv.Put{Key: []byte("k")})
 		for _, err := range []error{readErr, writeErr} {
-			if err == nil || strings.Contains(err.Error(), "moving") || !strings.Contains(err.Error(), "but 3 are needed") {
+			if text := fmt.Sprint(err); strings.Contains(text, "moving") || !strings.Contains(text, "but 3 are needed") {
 				t.Errorf("got %v", err)
 			}
 		}

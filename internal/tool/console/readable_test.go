@@ -15,7 +15,8 @@ func TestUserListsWhatItMayRead(t *testing.T) {
 	c := newRemote(t)
 	grant := func(role, key, end string, read bool) kv.Access {
 		keys := kv.Interval{Key: []byte(key), End: []byte(end)}
-		return kv.Access{Do: kv.RoleGrant, Role: role, Permission: kv.Permission{Interval: keys, Read: read, Write: !read}}
+		p := kv.Permission{Interval: keys, Read: read, Write: !read}
+		return kv.Access{Do: kv.RoleGrant, Role: role, Permission: p}
 	}
 	c.change(kv.Access{Do: kv.RoleAdd, Role: "more"}, kv.Access{Do: kv.UserGrant, User: "app", Role: "more"},
 		grant("reader", "a", "", true), grant("reader", "b", "", false), grant("more", "c", "", true),
@@ -42,7 +43,7 @@ func TestUserListsWhatItMayRead(t *testing.T) {
 		for from, more := "", true; more; more = from != "" {
 			var page keyPage
 			w := c.send(app, "GET", "keys?prefix="+prefix+"&key="+from, "")
-			if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil || !page.Limited || len(page.Keys) > keysPerPage {
+			if json.Unmarshal(w.Body.Bytes(), &page) != nil || !page.Limited || len(page.Keys) > keysPerPage {
 				t.Fatalf("prefix %q: %s", prefix, w.Body)
 			}
 			for _, k := range page.Keys {

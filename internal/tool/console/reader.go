@@ -92,7 +92,8 @@ func (c *connection) reader(r *http.Request) (x reader, err error) {
 
 // namesNoTable reports whether the console's key has no table of a name.
 func namesNoTable(err error) bool {
-	return errors.Is(err, client.ErrNoTable) || errors.Is(err, client.ErrTableArgument) || errors.Is(err, client.ErrDenied)
+	return errors.Is(err, client.ErrNoTable) || errors.Is(err, client.ErrTableArgument) ||
+		errors.Is(err, client.ErrDenied)
 }
 
 // openTable also takes the long name of a DynamoDB table, which is stored under a shorter one.

@@ -52,7 +52,8 @@ func TestLostQuorumMakesFiguresOld(t *testing.T) {
 	p.see("#banner", "No quorum")
 	for _, name := range []string{"groups", "nodes"} {
 		p.view(name)
-		p.await(`[...document.querySelectorAll('#view th')].every((title, i) => !/^(Latency|p50|p99)/i.test(title.innerText) ||
+		p.await(`[...document.querySelectorAll('#view th')].every((title, i) =>
+			!/^(Latency|p50|p99)/i.test(title.innerText) ||
 			[...document.querySelectorAll('#view tbody tr')].every(row => row.cells[i].innerText === '–'))`)
 	}
 	p.view("overview")

@@ -110,8 +110,8 @@ func TestRemoteConsole(t *testing.T) {
 
 // failToLogOut has the browser lose one request to log out.
 func failToLogOut(p *page) {
-	p.eval(`(real => window.fetch = (url, o) =>
-		url.startsWith('api/logout') ? (window.fetch = real, Promise.reject(new TypeError)) : real(url, o))(window.fetch)`)
+	p.eval(`(real => window.fetch = (url, o) => url.startsWith('api/logout') ?
+		(window.fetch = real, Promise.reject(new TypeError)) : real(url, o))(window.fetch)`)
 	p.click("#logout")
 	p.see("#toast", "You may still be logged in")
 	p.fetches(http.StatusOK, "session")
