@@ -102,11 +102,15 @@ func (x TableControl) Present(ctx context.Context, keys kv.Interval, mayPause bo
 }
 
 // AwaitTime waits until the agreed time of all shards has reached a second, so that none can date anything earlier.
-// It does not wait for a group whose clock is more than about ten seconds behind.
+// It fails if the clock of a group is more than about ten seconds behind.
 func (x TableControl) AwaitTime(ctx context.Context, second int64) error {
 	t := x.table
 	r := timeResolver{table: t, each: t.shardsOf(kv.Interval{Key: []byte{0}, End: []byte{0}}), patience: presentPatience, anyAge: true}
-	_, err := r.ask(ctx, second, true)
+	found, err := r.ask(ctx, second, true)
+	if err == nil && found.early {
+		return Refuse("try again, and check the nodes' clocks with `tagma doctor`",
+			"the clock of a group with a shard of table %q is too far behind", t.name)
+	}
 	return t.explain(ctx, err)
 }
 

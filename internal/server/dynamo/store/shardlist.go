@@ -21,7 +21,7 @@ type ShardList struct {
 // LastShardList returns the place for the last list that was read of any of the table's streams.
 func (t *Table) LastShardList() *atomic.Pointer[ShardList] { return &t.shardList }
 
-// AwaitTime waits until no shard of the table can split before a second.
+// AwaitTime waits until no shard of the table can split before a second. It fails if that would take long.
 func (t *Table) AwaitTime(ctx context.Context, second int64) error {
 	return t.rows.ControlPlane().AwaitTime(ctx, second)
 }

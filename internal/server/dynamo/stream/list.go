@@ -19,6 +19,7 @@ import (
 //
 //  1. Read all leaves. If they have no shard from the last list's limit on, that is the list.
 //  2. Otherwise, take the second after the newest shard as the limit, and wait until every leaf's agreed time has reached it.
+//     If a group's clock is too far behind for that, the call fails, and the consumer repeats it.
 //  3. Read all leaves again, and leave out the shards from the limit on. Their parents count as open until the next list.
 //
 // For example, shard 1 splits at 10.5 s, and the group of shard 0 is 0.8 s behind. Step 2 waits until that group
@@ -86,6 +87,13 @@ func (s *Stream) readAll(ctx context.Context, held *memory.Hold) (all []datedSha
 	}
 	for len(walk.subtrees) > 0 {
 		wave := walk.take(subtreesAtOnce)
+		most := len(all) // each subtree adds the shards down to its first leaf
+		for _, top := range wave {
+			most += shard.MaxDepth - top.Depth + 1
+		}
+		if err := held.Set(most * datedShardBytes); err != nil {
+			return nil, 0, err
+		}
 		shards, rest := make([][]datedShard, len(wave)), make([][]shard.Place, len(wave))
 		err := s.together(len(wave), func(s *Stream, i int) (err error) {
 			shards[i], rest[i], err = s.expand(ctx, wave[i])
