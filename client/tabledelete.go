@@ -31,7 +31,7 @@ func (c *Client) DeleteTable(ctx context.Context, name string) error {
 	} else if err != nil {
 		return err
 	}
-	return t.drop(ctx, 0, nil)
+	return t.drop(ctx, 0, deletingLast(nil))
 }
 
 // Drop is [Client.DeleteTable] for this very table, which it knows by its ID. It returns nil
@@ -41,11 +41,11 @@ func (c *Client) DeleteTable(ctx context.Context, name string) error {
 // A restore brings a table back with its ID. Drop spares a table that was restored after
 // [Client.Table] opened it, or during the call, and then fails with [ErrConflict].
 // DeleteTable deletes whatever has the name.
-func (t *Table) Drop(ctx context.Context) error { return t.dropEndingWith(ctx, nil) }
+func (t *Table) Drop(ctx context.Context) error { return t.dropWith(ctx, deletingLast(nil)) }
 
 // DropTable is [Table.Drop], and deletes the shard of a key only after all other shards, if the table is one that grows.
 func (ControlPlane) DropTable(ctx context.Context, t *Table, last []byte) error {
-	return t.dropEndingWith(ctx, last)
+	return t.dropWith(ctx, deletingLast(last))
 }
 
 // RollBackCreation is [Client.DeleteTable] for a table whose creation is unfinished. If the table
@@ -62,18 +62,26 @@ func (p ControlPlane) RollBackCreation(ctx context.Context, name string) error {
 	if !errors.Is(err, errUnfinishedTable) {
 		return err
 	}
-	return (&Table{name: name, home: home}).drop(ctx, 0, nil)
+	return (&Table{name: name, home: home}).drop(ctx, 0, deletingLast(nil))
 }
 
-// dropEndingWith is DropTable. last may be nil.
-func (t *Table) dropEndingWith(ctx context.Context, last []byte) (err error) {
+// shardDisposal is what a deletion does with a table's shards before it frees the name.
+type shardDisposal func(context.Context, *Table) error
+
+// deletingLast deletes the shards, and that of a key after all others. The key may be nil.
+func deletingLast(key []byte) shardDisposal {
+	return func(ctx context.Context, t *Table) error { return t.deleteShards(ctx, key) }
+}
+
+// dropWith is Drop with a choice of what becomes of the shards.
+func (t *Table) dropWith(ctx context.Context, dispose shardDisposal) (err error) {
 	opened := t.opened
 	if opened == 0 {
 		if opened, err = t.home.currentRevision(ctx); err != nil {
 			return err
 		}
 	}
-	if err := t.drop(ctx, opened, last); !errors.Is(err, errReplaced) {
+	if err := t.drop(ctx, opened, dispose); !errors.Is(err, errReplaced) {
 		return err
 	}
 	stored, _, err := t.home.Get(ctx, descriptorKey.Key)
@@ -100,7 +108,7 @@ func (t *Table) checkNotReplaced(ctx context.Context) error {
 }
 
 // drop deletes the table as it was at a revision of its home. With 0, it also deletes a restored one.
-func (t *Table) drop(ctx context.Context, opened int64, last []byte) error {
+func (t *Table) drop(ctx context.Context, opened int64, dispose shardDisposal) error {
 	// A later table writes its index entry after this one's descriptor is gone. So an entry
 	// that was read before the descriptor is not that table's.
 	index := t.home.Keyspace(strings.TrimSuffix(string(t.home.conn.Name), "/"+t.name+"/"))
@@ -136,7 +144,7 @@ func (t *Table) drop(ctx context.Context, opened int64, last []byte) error {
 			return err
 		}
 	}
-	if err := t.destroy(ctx, stored, index, entries, last); err != nil {
+	if err := t.destroy(ctx, stored, index, entries, dispose); err != nil {
 		next := "repeat the deletion"
 		if lacksSpace(err) {
 			next = "free disk space or raise the quota, and repeat the deletion"
@@ -155,12 +163,12 @@ func causeOf(err error) string {
 
 // destroy deletes the descriptor last, because it is all that a repetition needs. Its
 // conditions spare a table that was created after a concurrent deletion.
-func (t *Table) destroy(ctx context.Context, stored kv.KV, index *Client, entries []kv.KV, last []byte) error {
+func (t *Table) destroy(ctx context.Context, stored kv.KV, index *Client, entries []kv.KV, dispose shardDisposal) error {
 	sameTable := kv.Compare{Interval: descriptorKey, Target: kv.TargetCreate, Number: stored.Create}
 	if err := abandonCreations(ctx, t.home, "", sameTable); err != nil {
 		return err
 	}
-	if err := t.deleteShards(ctx, last); err != nil {
+	if err := dispose(ctx, t); err != nil {
 		return err
 	}
 	for _, entry := range entries {

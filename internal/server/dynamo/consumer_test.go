@@ -72,6 +72,20 @@ func (g *gateway) askStreams(code, operation, format string, args ...any) (a str
 	return a
 }
 
+// listStreams reads the list in pages of one. parameters are further fields, each after a comma.
+func (g *gateway) listStreams(parameters string) (arns []string) {
+	g.Helper()
+	for after := ""; ; {
+		page := g.askStreams("", "ListStreams", `{"Limit": 1, "ExclusiveStartStreamArn": %q%s}`, after, parameters)
+		for _, s := range page.Streams {
+			arns = append(arns, s.StreamArn)
+		}
+		if after = page.LastEvaluatedStreamArn; after == "" {
+			return arns
+		}
+	}
+}
+
 // createStreamed is create for a table that has a stream from the start.
 func (g *gateway) createStreamed(shards int, view string) consumer {
 	g.Helper()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/tagma-db/tagma/client"
@@ -144,11 +145,14 @@ func (c *call) listStreams(ctx context.Context, in *listStreamsInput) (out listS
 		for i := range t.Streams {
 			name := stream.NameOf(t, &t.Streams[i])
 			follows := cmp.Or(strings.Compare(name.Table, after.Table), strings.Compare(name.Label, after.Label)) > 0
-			if follows && t.Streams[i].State != schema.StreamExpired && !t.Deleting {
+			if follows && t.Streams[i].State != schema.StreamExpired {
 				out.Streams = append(out.Streams, listedStream{c.streamARN(name), name.Label, name.Table})
 			}
 		}
 	}
+	slices.SortFunc(out.Streams, func(a, b listedStream) int {
+		return cmp.Or(strings.Compare(a.TableName, b.TableName), strings.Compare(a.StreamLabel, b.StreamLabel))
+	})
 	if len(out.Streams) > limit {
 		out.Streams = out.Streams[:limit]
 		out.LastEvaluatedStreamArn = out.Streams[limit-1].StreamArn
@@ -156,21 +160,24 @@ func (c *call) listStreams(ctx context.Context, in *listStreamsInput) (out listS
 	return out, nil
 }
 
-// tablesWithStreams returns the given table. Without one, it returns the table first, and enough others to see whether a list goes on after limit.
-func (c *call) tablesWithStreams(ctx context.Context, given *string, first string, limit int) ([]*schema.Table, error) {
+// tablesWithStreams returns the tables of the given name, deleted ones included.
+// Without a name, it returns those called first, and enough others to see whether a list goes on after limit.
+func (c *call) tablesWithStreams(ctx context.Context, given *string, first string, limit int) (tables []*schema.Table, err error) {
 	if given != nil {
-		t, err := c.schemaOf(ctx, given)
-		return []*schema.Table{t}, err
-	}
-	tables, _, err := c.store.ListIf(ctx, first, limit+1, func(t *schema.Table) bool { return t.LatestStream() != nil && !t.Deleting })
-	if err != nil || first == "" {
+		_, err := c.withTable(given, func(name string) (_ *schema.Table, err error) {
+			tables, err = c.store.Schemas(ctx, name)
+			return nil, err
+		})
 		return tables, err
 	}
-	t, err := c.store.Describe(ctx, first)
+	if tables, err = c.store.ListStreamed(ctx, first, limit+1); err != nil || first == "" {
+		return tables, err
+	}
+	begun, err := c.store.Schemas(ctx, first)
 	if errors.Is(err, client.ErrNoTable) {
 		return tables, nil
 	}
-	return append([]*schema.Table{t}, tables...), err
+	return append(begun, tables...), err
 }
 
 type describeStreamInput struct {

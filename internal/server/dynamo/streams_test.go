@@ -93,19 +93,16 @@ func TestViewsAndListsOfStreams(t *testing.T) {
 			g.expectRecords(c.readAll(1000)[1:], "MODIFY a "+view[2])
 			arns = append(arns, c.arn)
 		}
-		var listed []string
-		for after := ""; len(listed) == 0 || after != ""; {
-			page := g.askStreams("", "ListStreams", `{"Limit": 1, "ExclusiveStartStreamArn": %q}`, after)
-			listed, after = append(listed, page.Streams[0].StreamArn), page.LastEvaluatedStreamArn
-		}
-		if !slices.Equal(listed, arns) {
+		if listed := g.listStreams(""); !slices.Equal(listed, arns) {
 			g.Errorf("the list is %q, want %q", listed, arns)
 		}
 		g.do("DeleteTable", `{"TableName": "keys"}`)
-		g.askStreams(notFound, "DescribeStream", `{"StreamArn": %q}`, arns[0])
-		g.askStreams(notFound, "ListStreams", `{"TableName": "keys"}`)
 		g.defineStreamed("keys", bothImages)
-		g.askStreams(notFound, "DescribeStream", `{"StreamArn": %q}`, arns[0])
+		arns = slices.Insert(arns, 1, g.do("DescribeTable", `{"TableName": "keys"}`).Table.LatestStreamArn)
+		if listed := g.listStreams(""); !slices.Equal(listed, arns) {
+			g.Errorf("after a deletion, the list is %q, want %q", listed, arns)
+		}
+		g.askStreams(notFound, "ListStreams", `{"TableName": "unknown"}`)
 		g.askStreams(invalid, "DescribeStream", `{"StreamArn": "items"}`)
 		g.expect("UnknownOperationException", "ListStreams", `{}`)
 	})
@@ -428,10 +425,15 @@ func TestIteratorGrantsNothing(t *testing.T) {
 		})
 		return consumer{w.gatewayFor(client.Options{Genesis: cluster.Genesis, Key: key}), c.arn}
 	}
-	g.expectRecords(confinedTo("items").readAll(1000), "INSERT a >red")
+	owner := confinedTo("items")
+	g.expectRecords(owner.readAll(1000), "INSERT a >red")
 	stranger := confinedTo("other")
 	stranger.askStreams("AccessDeniedException", "GetRecords", `{"ShardIterator": %q}`, iterator)
 	stranger.seek("AccessDeniedException", id, "LATEST", "")
+
+	g.do("DeleteTable", `{"TableName": "items"}`)
+	g.expectRecords(owner.readAll(1000), "INSERT a >red")
+	stranger.askStreams("AccessDeniedException", "GetRecords", `{"ShardIterator": %q}`, iterator)
 
 	c.askStreams(invalid, "GetRecords", `{"ShardIterator": %q}`, forge(iterator, 1))
 	c.seek(invalid, id, "AT_SEQUENCE_NUMBER", "1"+strings.Repeat("0", 18)+"2"+strings.Repeat("0", 20))

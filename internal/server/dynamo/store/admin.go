@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/async"
@@ -58,7 +60,7 @@ type WaitingTable struct {
 
 // Waiting returns those of the keyspace's tables that wait, by name. It leaves out tables that it cannot read.
 func (s *Store) Waiting(ctx context.Context) ([]WaitingTable, error) {
-	stored, err := s.listed(ctx)
+	stored, deleted, err := s.listed(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +69,16 @@ func (s *Store) Waiting(ctx context.Context) ([]WaitingTable, error) {
 		tables[i] = WaitingTable{stored[i], s.waitingWork(ctx, stored[i])}
 		return ctx.Err()
 	})
-	return slices.DeleteFunc(tables, func(t WaitingTable) bool { return t.Work == "" }), err
+	tables = slices.DeleteFunc(tables, func(t WaitingTable) bool { return t.Work == "" })
+	if err != nil || len(deleted) == 0 {
+		return tables, err
+	}
+	unlinked, err := s.client.ControlPlane().Unlinked(ctx, "")
+	for _, u := range expired(unlinked, time.Now()) {
+		tables = append(tables, WaitingTable{u.Name, "the removal of a deleted table's expired stream"})
+	}
+	slices.SortStableFunc(tables, func(a, b WaitingTable) int { return strings.Compare(a.Name, b.Name) })
+	return slices.Compact(tables), err
 }
 
 func (s *Store) waitingWork(ctx context.Context, stored string) string {

@@ -5,11 +5,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/async"
-	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/kv"
@@ -138,6 +135,7 @@ func (t *Table) replacement(next *schema.Table) kv.Txn {
 }
 
 // Delete deletes a table, and returns its last schema. Once that is marked, any gateway finishes the deletion.
+// The table's streams stay readable (deleted.go).
 func (s *Store) Delete(ctx context.Context, name string) (*schema.Table, error) {
 	var last *schema.Table
 	t, err := s.alter(ctx, name, func(next *schema.Table) error {
@@ -154,6 +152,9 @@ func (s *Store) Delete(ctx context.Context, name string) (*schema.Table, error) 
 	case errors.Is(err, errHalfDeleted):
 		return &schema.Table{Name: name, Deleting: true}, s.finishDeletion(ctx, t)
 	case errors.Is(err, client.ErrNoSpace) && !client.Unknown(err) && last != nil: // the mark needs space, and the deletion does not
+		if hasRecords(last) {
+			return nil, errNoSpaceForStream
+		}
 		return last, s.drop(ctx, t)
 	case err != nil:
 		return nil, err
@@ -173,6 +174,8 @@ func (s *Store) finishDeletion(ctx context.Context, t *Table) error {
 	s.Pause(BeforeDrop)
 	s.forget(t.stored, client.ErrNoTable)
 	switch now, err := s.open(ctx, t.stored); {
+	case err == nil && now.Schema.Deleting && hasRecords(now.Schema):
+		return s.unlink(ctx, now)
 	case errors.Is(err, errHalfDeleted), err == nil && now.Schema.Deleting:
 		return s.drop(ctx, now)
 	case errors.Is(err, client.ErrNoTable):
@@ -188,77 +191,4 @@ func (s *Store) drop(ctx context.Context, t *Table) error {
 	s.forget(t.stored, client.ErrNoTable)
 	s.Pause(InDrop)
 	return s.client.ControlPlane().DropTable(ctx, t.rows, schema.Row)
-}
-
-// listed returns the names of the keyspace's Tagma tables, and of some whose creation has failed, in ascending order.
-func (s *Store) listed(ctx context.Context) (names []string, _ error) {
-	all := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, KeysOnly: true}
-	err := s.client.Keyspace(s.keyspace+catalog.IndexSuffix).Pages(ctx, all, func(page kv.RangeReply, _ int64) error {
-		for _, pair := range page.KVs {
-			names = append(names, catalog.NameOf(pair.Key))
-		}
-		return nil
-	})
-	slices.Sort(names)
-	return slices.Compact(names), err
-}
-
-// tablesAtOnce is how many tables List reads concurrently.
-const tablesAtOnce = 32
-
-// List returns the first tables whose names come after a given one, among those that the key may read, and whether there are more.
-func (s *Store) List(ctx context.Context, after string, limit int) (names []string, more bool, err error) {
-	tables, more, err := s.ListIf(ctx, after, limit, func(*schema.Table) bool { return true })
-	for _, t := range tables {
-		names = append(names, t.Name)
-	}
-	return names, more, err
-}
-
-// ListIf is List for the schemas that are wanted.
-func (s *Store) ListIf(ctx context.Context, after string, limit int, wanted func(*schema.Table) bool) (tables []*schema.Table, more bool, err error) {
-	stored, err := s.listed(ctx)
-	if err != nil {
-		return nil, false, err
-	}
-	// The order of shortened names is only known from their schemas, but each begins like its table's name.
-	slices.SortFunc(stored, func(a, b string) int { return strings.Compare(knownStart(a), knownStart(b)) })
-	stored = slices.DeleteFunc(stored, func(name string) bool {
-		start := knownStart(name)
-		return start <= after && (start == name || !strings.HasPrefix(after, start))
-	})
-	for len(stored) > 0 && (len(tables) <= limit || knownStart(stored[0]) < tables[limit].Name) {
-		next := stored[:min(len(stored), tablesAtOnce)]
-		found, err := s.schemasOf(ctx, next)
-		if err != nil {
-			return nil, false, err
-		}
-		tables = append(tables, slices.DeleteFunc(found, func(t *schema.Table) bool { return t.Name <= after || !wanted(t) })...)
-		slices.SortFunc(tables, func(a, b *schema.Table) int { return strings.Compare(a.Name, b.Name) })
-		stored = stored[len(next):]
-	}
-	return tables[:min(len(tables), limit)], len(tables) > limit, nil
-}
-
-// knownStart returns as much of a table's name as its stored name shows.
-func knownStart(stored string) string {
-	if len(stored) < MaxStoredName {
-		return stored
-	}
-	return stored[:keptOfLongName]
-}
-
-// schemasOf returns the schemas of those Tagma tables that are DynamoDB tables, and that the key may read.
-func (s *Store) schemasOf(ctx context.Context, stored []string) ([]*schema.Table, error) {
-	tables := make([]*schema.Table, len(stored))
-	err := async.Each(len(stored), tablesAtOnce, func(i int) error {
-		t, err := s.open(ctx, stored[i])
-		if err == nil {
-			tables[i] = t.Schema
-		} else if code := Explain(err).Code; code == apierr.Throttling || code == apierr.Internal {
-			return err
-		}
-		return nil
-	})
-	return slices.DeleteFunc(tables, func(t *schema.Table) bool { return t == nil }), err
 }

@@ -38,7 +38,7 @@
 // # Background tasks
 //
 // [Maintain] builds and deletes indexes, rebuilds them after a loss of writes (rebuild.go),
-// switches streams (streams.go), finishes deletions of tables, deletes expired items and tokens,
+// switches streams (streams.go), finishes deletions of tables (deleted.go), deletes expired items and tokens,
 // and counts items (count.go). Each task of a table
 // has a lock, which only saves work: any number of gateways may run it at once. A task saves its position after each page, and another gateway
 // goes on from there. A restore may undo a page's writes, so the task that builds an index checks for one before it saves (indexes.go).

@@ -1,11 +1,14 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
@@ -14,13 +17,36 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// Recent returns a table whose schema was the present one at most a tick ago. So the consumers of
+// RecentOwner is Owner with a schema that was the present one at most a tick ago. So the consumers of
 // all its shards do not each ask the schema's shard whenever they poll.
-func (s *Store) Recent(ctx context.Context, name string) (*Table, error) {
-	if t := s.cached(storedName(name)); t != nil && !t.Schema.Deleting && time.Since(t.asked) < s.Tick {
+func (s *Store) RecentOwner(ctx context.Context, name string, owns func(*schema.Table) bool) (*Table, error) {
+	stored := storedName(name)
+	for _, t := range append([]*Table{s.cached(stored)}, s.deleted.get(stored)...) {
+		if t != nil && time.Since(t.asked) < s.Tick && owns(t.Schema) {
+			return t, nil
+		}
+	}
+	return s.Owner(ctx, name, owns)
+}
+
+// Owner returns the table of a name that owns a stream, with its present schema. That table may have been deleted.
+// It fails with client.ErrNoTable if there is none.
+func (s *Store) Owner(ctx context.Context, name string, owns func(*schema.Table) bool) (*Table, error) {
+	t, err := s.refresh(ctx, storedName(name))
+	if err == nil && (t.Schema.Deleting || t.Schema.PendingStream() != nil) { // somebody waits for it
+		s.tasks.request(t.stored)
+	}
+	if err == nil && owns(t.Schema) {
 		return t, nil
 	}
-	return s.Present(ctx, name)
+	if err != nil && !errors.Is(err, client.ErrNoTable) {
+		return nil, err
+	}
+	deleted, err := s.openDeleted(ctx, storedName(name))
+	if at := slices.IndexFunc(deleted, func(t *Table) bool { return owns(t.Schema) }); at >= 0 {
+		return deleted[at], nil
+	}
+	return nil, cmp.Or(err, error(client.ErrNoTable))
 }
 
 // Present returns a table with its present schema.
@@ -31,9 +57,6 @@ func (s *Store) Present(ctx context.Context, name string) (*Table, error) {
 	}
 	if t.Schema.Deleting {
 		return nil, errHalfDeleted
-	}
-	if t.Schema.PendingStream() != nil { // somebody waits for it
-		s.tasks.request(t.stored)
 	}
 	return t, nil
 }

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 
 	"github.com/tagma-db/tagma/client"
@@ -103,6 +104,9 @@ func (s *Store) launch(ctx context.Context, stored, name string, task func(ctx c
 
 // visit starts the tasks that a table may need.
 func (s *Store) visit(ctx context.Context, stored string) error {
+	if strings.HasSuffix(stored, purgeSuffix) {
+		return s.purge(ctx, stored)
+	}
 	t, err := s.refresh(ctx, stored)
 	if errors.Is(err, errHalfDeleted) || (err == nil && t.Schema.Deleting) {
 		if err := s.mayTakeOver(ctx, t); err != nil {
@@ -135,7 +139,9 @@ func (s *Store) visit(ctx context.Context, stored string) error {
 // refresh is open, with one read instead of two if the table is cached and still exists.
 func (s *Store) refresh(ctx context.Context, stored string) (*Table, error) {
 	if known := s.cached(stored); known != nil {
-		if t, err := s.reload(ctx, known.handle); !errors.Is(err, client.ErrNoTable) {
+		t, err := s.reload(ctx, known.handle)
+		mayBeUnlinked := err == nil && t.Schema.Deleting
+		if !mayBeUnlinked && !errors.Is(err, client.ErrNoTable) {
 			return t, err
 		}
 	}

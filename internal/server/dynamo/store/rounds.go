@@ -93,10 +93,16 @@ func (r *rounds) run(ctx context.Context) {
 	}
 }
 
-// list returns the stored names of the tables. If it fails, the next round tries again.
+// list returns the stored names of the tables, and the purges that are due. If it fails, the next round tries again.
 func (r *rounds) list(ctx context.Context) []string {
 	for {
-		names, err := r.stores[r.lister.key].listed(ctx)
+		s := r.stores[r.lister.key]
+		names, deleted, err := s.listed(ctx)
+		if err == nil && len(deleted) > 0 {
+			var purges []string
+			purges, err = s.purgeVisits(ctx)
+			names = append(names, purges...)
+		}
 		if err == nil {
 			r.lister.refusals = 0
 			return names

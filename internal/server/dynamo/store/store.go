@@ -61,7 +61,7 @@ type Counts struct {
 	Backfilled atomic.Uint64 // items that were read to build an index
 	Expired    atomic.Uint64 // items that were deleted for their TTL
 	Failures   atomic.Uint64 // background tasks that stopped with an error
-	// EvictedStreams have expired early, because their table had maxStreams.
+	// EvictedStreams have expired early, because their table had maxStreams, or its name had maxDeleted.
 	EvictedStreams atomic.Uint64
 }
 
@@ -75,10 +75,11 @@ type Store struct {
 	mu     sync.RWMutex
 	tables map[string]*Table // by name; the last that was read of each that exists
 
-	queues writeQueues
-	clock  clock
-	tasks  tasks
-	skips  skipLog
+	deleted deletedTables
+	queues  writeQueues
+	clock   clock
+	tasks   tasks
+	skips   skipLog
 }
 
 // New returns a Store for the tables of a keyspace. It does not contact the cluster.

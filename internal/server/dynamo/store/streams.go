@@ -206,7 +206,7 @@ func (k *task) beginStream(ctx context.Context, _ *schema.Table, s *schema.Strea
 	if s.Generation != 0 {
 		s.Resumed = max(time.Now().UnixMilli(), s.ShardsCreated()+2) // the shards of earlier splits have that time plus 1
 	}
-	revisions, err := k.revisions(ctx)
+	revisions, err := k.table.revisions(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -231,25 +231,30 @@ func (k *task) generations(ctx context.Context, places []shard.Place) (map[shard
 	return generations, err
 }
 
-// endStream first waits until no reader goes by an older schema (see Recent). If the clocks' rates
+// endStream first waits until no reader goes by an older schema (see RecentOwner). If the clocks' rates
 // differ by more than that allows, a reader only gets some records from after the end.
 func (k *task) endStream(ctx context.Context, _ *schema.Table, s *schema.Stream) ([]kv.Op, error) {
 	if !async.Sleep(ctx, 2*k.store.Tick) {
 		return nil, ctx.Err()
 	}
-	now, err := k.store.now(ctx, k.table)
+	return k.store.storeEnd(ctx, k.table, s)
+}
+
+// storeEnd disables a stream of a schema that is about to be stored, and returns the write of its end.
+func (s *Store) storeEnd(ctx context.Context, t *Table, stream *schema.Stream) ([]kv.Op, error) {
+	now, err := s.now(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	s.State = schema.StreamDisabled
-	s.Ended = now.UnixMilli()
-	revisions, err := k.revisions(ctx)
-	return []kv.Op{putCut(s.EndRow(), revisions)}, err
+	stream.State = schema.StreamDisabled
+	stream.Ended = now.UnixMilli()
+	revisions, err := t.revisions(ctx)
+	return []kv.Op{putCut(stream.EndRow(), revisions)}, err
 }
 
 // revisions returns the present ones, which include every acknowledged write.
-func (k *task) revisions(ctx context.Context) (map[shard.Place]int64, error) {
-	return k.table.rows.ControlPlane().Revisions(ctx, schema.Items)
+func (t *Table) revisions(ctx context.Context) (map[shard.Place]int64, error) {
+	return t.rows.ControlPlane().Revisions(ctx, schema.Items)
 }
 
 func putCut(row []byte, byShard map[shard.Place]int64) kv.Op {

@@ -56,6 +56,7 @@ type handle struct {
 	shardList atomic.Pointer[ShardList]
 	counts    tableCounts
 	surveys   surveys
+	rechecks  rechecks
 	lossUnder atomic.Pointer[schema.Table] // the schema of the last NoteLoss
 	denied    atomic.Bool                  // see mayTakeOver
 	// periodChecked says that no shard has had too short a period for the stream; see restorePeriod.
@@ -120,6 +121,22 @@ func (s *Store) open(ctx context.Context, stored string) (*Table, error) {
 
 // reload is open for a table that is known.
 func (s *Store) reload(ctx context.Context, h *handle) (*Table, error) {
+	t, err := readSchema(ctx, h)
+	if err != nil {
+		s.forget(h.stored, err)
+		return t, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if known := s.tables[h.stored]; known != nil && known.handle == h && known.Schema.Version == t.Schema.Version {
+		t.firstSeen = known.firstSeen
+	}
+	s.tables[h.stored] = t
+	return t, nil
+}
+
+// readSchema is reload without the cache.
+func readSchema(ctx context.Context, h *handle) (*Table, error) {
 	t := &Table{handle: h, asked: time.Now()}
 	pair, found, err := h.rows.Get(ctx, schema.Row)
 	switch {
@@ -136,19 +153,12 @@ func (s *Store) reload(ctx context.Context, h *handle) (*Table, error) {
 		err = bindStreams(ctx, h.rows, t.Schema)
 	}
 	if err != nil {
-		s.forget(h.stored, err)
 		return t, err
 	}
 	if storedName(t.Schema.Name) != h.stored { // it was restored under another name
 		t.Schema.Name = h.stored
 	}
 	t.revision, t.value, t.firstSeen = pair.Mod, pair.Value, time.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if known := s.tables[h.stored]; known != nil && known.handle == h && known.Schema.Version == t.Schema.Version {
-		t.firstSeen = known.firstSeen
-	}
-	s.tables[h.stored] = t
 	return t, nil
 }
 
@@ -194,8 +204,11 @@ func (s *Store) lookUp(ctx context.Context, names []string, useCache bool) (_ Ta
 			continue
 		}
 		stored := storedName(name)
-		t := s.cached(stored)
-		if t == nil || t.Schema.Deleting || !useCache {
+		var t *Table
+		if useCache {
+			t = s.inTerm(stored)
+		}
+		if t == nil || t.Schema.Deleting {
 			if t, err = s.open(ctx, stored); err != nil {
 				return nil, err
 			} else if t.Schema.Deleting {

@@ -56,12 +56,12 @@ var (
 
 // Open returns a stream in its present state.
 func Open(ctx context.Context, s *store.Store, name Name) (*Stream, error) {
-	return open(ctx, s, s.Present, name)
+	return open(ctx, s, s.Owner, name)
 }
 
 // openRecent is Open for a poll. Only a refusal needs the present schema.
 func openRecent(ctx context.Context, s *store.Store, name Name) (*Stream, error) {
-	found, err := open(ctx, s, s.Recent, name)
+	found, err := open(ctx, s, s.RecentOwner, name)
 	enabling := err == nil && found.State == schema.StreamEnabling
 	if enabling || apierr.Is(err, apierr.NotFound) {
 		return Open(ctx, s, name)
@@ -69,23 +69,29 @@ func openRecent(ctx context.Context, s *store.Store, name Name) (*Stream, error)
 	return found, err
 }
 
-func open(ctx context.Context, tables *store.Store, lookUp func(context.Context, string) (*store.Table, error), name Name) (*Stream, error) {
-	t, err := lookUp(ctx, name.Table)
+// ownerLookUp is store.Store.Owner or RecentOwner.
+type ownerLookUp func(ctx context.Context, name string, owns func(*schema.Table) bool) (*store.Table, error)
+
+func open(ctx context.Context, tables *store.Store, lookUp ownerLookUp, name Name) (*Stream, error) {
+	t, err := lookUp(ctx, name.Table, func(t *schema.Table) bool { return name.in(t) != nil })
 	if errors.Is(err, client.ErrNoTable) || errors.Is(err, client.ErrTableArgument) {
 		return nil, errNoStream(name)
 	}
 	if err != nil {
 		return nil, err
 	}
-	for i := range t.Schema.Streams {
-		stored := &t.Schema.Streams[i]
-		if stored.State != schema.StreamExpired && NameOf(t.Schema, stored) == name {
-			s := &Stream{Stream: stored, Name: name, Schema: t.Schema, table: t}
-			s.tree = treeOf(tables, t)
-			return s, s.readCuts(ctx)
+	s := &Stream{Stream: name.in(t.Schema), Name: name, Schema: t.Schema, table: t, tree: treeOf(tables, t)}
+	return s, s.readCuts(ctx)
+}
+
+// in returns the stream of a schema that has the name, or nil.
+func (name Name) in(t *schema.Table) *schema.Stream {
+	for i := range t.Streams {
+		if stored := &t.Streams[i]; stored.State != schema.StreamExpired && NameOf(t, stored) == name {
+			return stored
 		}
 	}
-	return nil, errNoStream(name)
+	return nil
 }
 
 func (s *Stream) readCuts(ctx context.Context) (err error) {

@@ -1,0 +1,169 @@
+package dynamo_test
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
+	"github.com/tagma-db/tagma/internal/test/bubble"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const itemsTable = `{"TableName": "items"}`
+
+// unlinked returns the number of deleted tables that have kept their shards.
+func (w *world) unlinked() int {
+	w.Helper()
+	tables, err := w.client.ControlPlane().Unlinked(w.Context(), "")
+	w.must(err)
+	return len(tables)
+}
+
+// expireDeleted moves the end of their 24 hours into the past.
+func (w *world) expireDeleted() {
+	w.Helper()
+	index := w.client.Keyspace(w.keyspace + "/tables")
+	found, _, err := index.Range(w.Context(), kv.Range{Interval: kv.Prefix([]byte("items/deleted/"))})
+	w.must(err)
+	for _, entry := range found.KVs {
+		past := regexp.MustCompile(`"until":\d+`).ReplaceAll(entry.Value, []byte(`"until":1`))
+		_, _, err := index.Put(w.Context(), kv.Put{Key: entry.Key, Value: past})
+		w.must(err)
+	}
+}
+
+func TestStreamOutlivesItsTable(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, g *gateway) {
+		old := g.createStreamed(2, bothImages)
+		want, rows := g.recolour("", "red"), g.table()
+		g.do("DeleteTable", itemsTable)
+		deleted := time.Now()
+
+		g.expect(notFound, "DescribeTable", itemsTable)
+		g.expect(notFound, "PutItem", `{"TableName": "items", "Item": {"id": {"S": "late"}}}`)
+		names, err := g.client.Tables(t.Context())
+		if listed := g.do("ListTables", `{}`).TableNames; len(listed)+len(names) > 0 || err != nil {
+			t.Errorf("the tables are %v and %v (%v)", listed, names, err)
+		}
+		_, err = g.client.ControlPlane().OpenTables(t.Context())
+		g.must(err)
+		old.gateway = g.world.gateway()
+		old.maintain()
+		for _, s := range old.shards() {
+			if old.status() != "DISABLED" || s.SequenceNumberRange.EndingSequenceNumber == "" {
+				t.Errorf("the stream is %s, with the shard %+v", old.status(), s)
+			}
+		}
+		g.expectRecords(old.readAll(5), want...)
+		if listed := g.listStreams(`, "TableName": "items"`); !slices.Equal(listed, []string{old.arn}) {
+			t.Errorf("the streams are %q", listed)
+		}
+
+		next := g.createStreamed(1, bothImages)
+		g.put("t0", "new")
+		bubble.Advance(30 * tick) // rounds must not remove anything yet
+		g.expectRecords(next.readAll(1000), "INSERT t0 >new")
+		g.expectRecords(old.readAll(1000), want...)
+		unlinked, err := g.client.ControlPlane().Unlinked(t.Context(), "items")
+		if len(unlinked) != 1 || unlinked[0].Until.Sub(deleted).Round(time.Minute) != 24*time.Hour {
+			t.Fatalf("the deleted tables are %+v (%v)", unlinked, err)
+		}
+
+		g.expireDeleted()
+		testcluster.Until(g, "the deleted table is purged", func() bool { return g.unlinked() == 0 })
+		old.askStreams(notFound, "DescribeStream", `{"StreamArn": %q}`, old.arn)
+		if left, _, err := rows.Range(t.Context(), kv.Range{Interval: schema.Items}); err == nil {
+			t.Errorf("the shards still serve %d items", len(left.KVs))
+		}
+		g.expectRecords(next.readAll(1000), "INSERT t0 >new")
+	})
+}
+
+func TestNoGatewayServesTheItemsOfADeletedTable(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, g *gateway) {
+		g.create(2, false)
+		g.put("a", "old")
+		beforeStream, afterStream, writer := g.world.gateway(), g.world.gateway(), g.world.gateway()
+		beforeStream.get("a")
+		g.maintain()
+		old := g.switchStream(enableStream)
+		afterStream.get("a")
+		writer.put("b", "old")
+		g.do("DeleteTable", itemsTable)
+		g.create(1, false)
+		g.put("a", "new")
+		writer.put("b", "new")
+		for i, reader := range []*gateway{beforeStream, afterStream} {
+			if colour := *reader.get("a")["colour"].S; colour != "new" {
+				t.Errorf("gateway %d reads the %s item", i, colour)
+			}
+		}
+		g.expectRecords(old.readAll(1000), "INSERT b >old")
+	})
+}
+
+func TestAnotherGatewayFinishesADeletionAndKeepsTheStream(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, g *gateway) {
+		old := g.createStreamed(1, bothImages)
+		g.put("a", "red")
+		stopped, ended := g.breakAt(1, store.InDrop), make(chan answer)
+		go func() { ended <- g.do("DeleteTable", itemsTable) }()
+		stopped.await()
+		old.gateway = g.world.gateway()
+		g.expectRecords(old.readAll(1000), "INSERT a >red")
+		old.defineStreamed("items", bothImages)
+		old.put("a", "new")
+		stopped.resume()
+		<-ended
+		g.expectRecords(old.readAll(1000), "INSERT a >red")
+		g.expectRecords(g.latestStream().readAll(1000), "INSERT a >new")
+	})
+}
+
+func TestOldestStreamOfAnOftenDeletedTableExpiresEarly(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, g *gateway) {
+		var arns []string
+		for range 9 {
+			arns = append(arns, g.createStreamed(1, bothImages).arn)
+			g.do("DeleteTable", itemsTable)
+		}
+		g.maintain()
+		testcluster.Until(g, "a stream is evicted", func() bool {
+			return g.counterValue("tagma_dynamodb_evicted_streams_total") == 1
+		})
+		if listed := g.listStreams(""); !slices.Equal(listed, arns[1:]) || g.unlinked() != 8 {
+			t.Errorf("the streams are\n%s", strings.Join(listed, "\n"))
+		}
+	})
+}
+
+func TestPurgeSparesARestoredTable(t *testing.T) {
+	t.Parallel()
+	g := newWorld(t, startCluster(t, nil)).gateway()
+	first := g.createStreamed(2, bothImages)
+	g.put("a", "first")
+	restoreFirst := g.backUp()
+	g.do("DeleteTable", itemsTable)
+	g.createStreamed(1, bothImages)
+	g.put("a", "second")
+	restoreSecond := g.backUp() // it has the shards of both tables
+	g.put("a", "changed")
+	restoreSecond()
+	if colour := *g.get("a")["colour"].S; colour != "second" {
+		t.Errorf("the second table has returned with the %s item", colour)
+	}
+	first.askStreams(notFound, "DescribeStream", `{"StreamArn": %q}`, first.arn)
+	g.do("DeleteTable", itemsTable)
+	restoreFirst()
+	g.expireDeleted()
+	g.maintain()
+	testcluster.Until(g, "the deleted tables are purged", func() bool { return g.unlinked() == 0 })
+	if colour := *g.get("a")["colour"].S; colour != "first" {
+		t.Errorf("the first table has returned with the %s item", colour)
+	}
+}
