@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/async"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/lab/consumer"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
@@ -25,6 +27,7 @@ const (
 	EventCopies          = "copies from a stream that equal the table"
 	EventStreamEnded     = "consumers that were told of a restore"
 	EventRestoredRecords = "pages of a restored table's new stream"
+	EventDeletedStreams  = "streams that all consumers have finished after their table's deletion"
 )
 
 const (
@@ -37,6 +40,7 @@ const (
 // streamWorkloads has one for each caller of the application Streams.
 var streamWorkloads = [...]func(*stream, context.Context) error{
 	(*stream).killGateway, (*stream).follow, (*stream).lag, (*stream).writePair, (*stream).writeHot, (*stream).writeAny, (*stream).writeAny,
+	(*stream).liveShortly,
 }
 
 // streamRun is the application Streams. It shares the gateways of the application DynamoDB.
@@ -45,8 +49,15 @@ type streamRun struct {
 	callers int
 	lost    model.Ledger // has only announced losses and restores of the cluster
 
+	// newestProtocol says that the run has begun with it. Before version 9, a shard's ID lacks the time of
+	// its split, so only a consumer that lists all shards is safe. A release of that time keeps no deleted table's stream.
+	newestProtocol bool
+
 	opening slowLock
 	newest  atomic.Pointer[stream]
+
+	shortBusy slowLock // guards short
+	short     *shortLived
 }
 
 // stream is a table's stream between two restores, with its writers and consumers.
@@ -58,22 +69,26 @@ type stream struct {
 	arn     string // set under streamRun.opening, once the stream is enabled
 	former  string // the stream of this table before a restore
 
-	changes        model.Changes
-	eager, laggard *consumer
-	quiet          atomic.Bool // the writers wait for a comparison
+	changes model.Changes
+	eager   []*streamConsumer // one of each kind
+	laggard *streamConsumer
+	quiet   atomic.Bool // the writers wait for a comparison
 
 	restoring atomic.Bool // a restore of the table has begun
 	restored  atomic.Bool // a restore is complete
 	abandoned atomic.Bool // the outcome of a restore is unknown
+	deleting  bool        // see deleteLast
 }
 
 func (r *Run) startStreams(ctx context.Context) error {
 	if err := r.startDynamoGateways(); err != nil {
 		return err
 	}
-	r.streams = &streamRun{dynamoRun: r.dynamo, opening: make(slowLock, 1)}
+	r.streams = &streamRun{dynamoRun: r.dynamo, opening: make(slowLock, 1), shortBusy: make(slowLock, 1)}
+	r.streams.newestProtocol = r.client.ControlPlane().Versions(ctx).Active() >= protocol.Newest
 	r.streams.replace("")
 	r.atEnd(Streams, r.streams.onStream((*stream).audit))
+	r.atEnd(Streams, r.streams.onStream((*stream).deleteLast))
 	return r.Patience.Require(ctx, model.Bystanders, "creating a table with a stream", func() error {
 		_, err := r.streams.current(ctx)
 		return err
@@ -82,11 +97,29 @@ func (r *Run) startStreams(ctx context.Context) error {
 
 // replace begins with the stream of a table, which is new if its name is empty.
 func (r *streamRun) replace(table string) *stream {
-	s := &stream{streamRun: r, prefix: r.Unique("item"), created: model.Now()}
-	s.rows = &Dataset{Client: r.client.Keyspace(dynamo.DefaultKeyspace), Name: cmp.Or(table, r.Unique("streamed")), IsTable: true}
-	s.eager, s.laggard = newConsumer(s), newConsumer(s)
+	s := r.newStream(table)
 	r.newest.Store(s)
 	return s
+}
+
+func (r *streamRun) newStream(table string) *stream {
+	s := &stream{streamRun: r, prefix: r.Unique("item"), created: model.Now()}
+	s.rows = &Dataset{Client: r.client.Keyspace(dynamo.DefaultKeyspace), Name: cmp.Or(table, r.Unique("streamed")), IsTable: true}
+	s.eager, s.laggard = []*streamConsumer{newConsumer(s, consumer.ListsAll)}, newConsumer(s, consumer.ListsAll)
+	if r.newestProtocol {
+		s.eager = append(s.eager, newConsumer(s, consumer.AfterHighest), newConsumer(s, consumer.FromLatest))
+	}
+	return s
+}
+
+func (s *stream) consumers() []*streamConsumer { return append(slices.Clip(s.eager), s.laggard) }
+
+// forEach calls do with each of some consumers, whether or not it fails for another.
+func forEach(consumers []*streamConsumer, do func(*streamConsumer) error) (err error) {
+	for _, c := range consumers {
+		err = errors.Join(err, do(c))
+	}
+	return err
 }
 
 // current returns an enabled stream. It leaves one that was restored only when its consumers have been told.
@@ -97,7 +130,7 @@ func (r *streamRun) current(ctx context.Context) (*stream, error) {
 	}
 	s := r.newest.Load()
 	if s.restored.Load() && s.arn != "" {
-		if err := errors.Join(s.eager.expectEnd(ctx), s.laggard.expectEnd(ctx)); err != nil {
+		if err := forEach(s.consumers(), func(c *streamConsumer) error { return c.expectEnd(ctx) }); err != nil {
 			return nil, err
 		}
 	}
@@ -142,6 +175,9 @@ func (s *stream) open(ctx context.Context) error {
 	}
 	if status := described.StreamDescription.StreamStatus; status != "ENABLED" {
 		return fmt.Errorf("the stream of %s is %s", s.rows.Name, status)
+	}
+	if err := forEach(s.consumers(), func(c *streamConsumer) error { return c.join(ctx, arn) }); err != nil {
+		return err
 	}
 	s.arn = arn
 	return nil
@@ -228,10 +264,13 @@ func (s *stream) writePair(ctx context.Context) error {
 	return err
 }
 
-func (s *stream) follow(ctx context.Context) error { return s.eager.follow(ctx) }
-func (s *stream) lag(ctx context.Context) error    { return s.laggard.lag(ctx) }
+func (s *stream) follow(ctx context.Context) error {
+	return forEach(s.eager, func(c *streamConsumer) error { return c.follow(ctx) })
+}
 
-// audit stops the writers, lets both consumers catch up, and compares their copies with the table.
+func (s *stream) lag(ctx context.Context) error { return s.laggard.lag(ctx) }
+
+// audit stops the writers, lets all consumers catch up, and compares their copies with the table.
 func (s *stream) audit(ctx context.Context) error {
 	s.quiet.Store(true)
 	defer s.quiet.Store(false)
@@ -240,12 +279,23 @@ func (s *stream) audit(ctx context.Context) error {
 	for {
 		table, err := s.scan(ctx)
 		if err == nil {
-			err = errors.Join(s.eager.compare(ctx, table), s.laggard.compare(ctx, table))
+			err = forEach(s.consumers(), func(c *streamConsumer) error { return c.compare(ctx, table) })
 		}
 		if err == nil || isViolation(err) || !async.Sleep(ctx, time.Second/2) {
 			return s.countSuccess(EventCopies, err)
 		}
 	}
+}
+
+// deleteLast follows the last audit, and leaves records that only the deleted table's stream has.
+func (s *stream) deleteLast(ctx context.Context) error {
+	if !s.deleting {
+		if err := s.writePair(ctx); err != nil {
+			return err
+		}
+		s.deleting = true
+	}
+	return s.deleteAndDrain(ctx)
 }
 
 func (s *stream) scan(ctx context.Context) (map[string]model.Item, error) {

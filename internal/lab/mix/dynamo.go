@@ -37,7 +37,8 @@ var beforeStreamRestore = map[string]int{"kill": 2, eventSplit: 2, eventMoved: 2
 // Streams returns a run in which consumers read a table's stream through a caller, beside kills, a liar,
 // and splits and moves of that table. It is then restored.
 func Streams(caller apps.DynamoDBCaller, faults time.Duration) Options {
-	required := map[string]int{apps.EventCopies: 1, apps.EventStreamEnded: 2, apps.EventRestoredRecords: 10}
+	required := map[string]int{apps.EventCopies: 1, apps.EventStreamEnded: 2, apps.EventRestoredRecords: 10,
+		apps.EventDeletedStreams: 1}
 	maps.Copy(required, beforeStreamRestore)
 	return Options{
 		Entries: []string{apps.Streams, "split", "move", "restore-table", "kill"},

@@ -1,71 +1,99 @@
 package dynamo_test
 
 import (
+	"context"
+	"encoding/json"
+	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
+	labconsumer "github.com/tagma-db/tagma/internal/lab/consumer"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 )
 
-// follower is a consumer that asks only for the shards after the highest ID that it knows.
+// follower is one of the consumers that the workloads have too.
 type follower struct {
-	since     time.Time // unless zero, it starts at LATEST in a shard whose ID has an earlier time
-	highest   string
-	iterators []string // parents first
-	records   []record
+	*gateway
+	reader  labconsumer.Consumer[record]
+	records []record
 }
 
-// createdAt returns the time in a shard's ID, which Flink and Kinesis's adapter read.
-func (c consumer) createdAt(shardID string) time.Time {
-	millis, err := strconv.ParseInt(strings.Split(shardID, "-")[1], 10, 64)
-	c.must(err)
-	return time.UnixMilli(millis)
+func (r record) SequenceNumber() string { return r.Dynamodb.SequenceNumber }
+
+func (c consumer) follower(kind labconsumer.Kind) *follower {
+	f := &follower{gateway: c.gateway}
+	f.reader = labconsumer.Consumer[record]{Kind: kind, Since: time.Now(), ARN: c.arn, Call: f.call}
+	return f
 }
 
-func (f *follower) poll(c consumer) {
-	c.Helper()
-	for more := true; more; {
-		d := c.askStreams("", "DescribeStream", `{"StreamArn": %q, "Limit": 2, "ExclusiveStartShardId": %q}`, c.arn, f.highest).StreamDescription
-		for _, s := range d.Shards {
-			start := "TRIM_HORIZON"
-			if c.createdAt(s.ShardID).Before(f.since) {
-				start = "LATEST"
-			}
-			f.highest, f.iterators = s.ShardID, append(f.iterators, c.seek("", s.ShardID, start, ""))
+func (f *follower) call(_ context.Context, operation string, r labconsumer.Request) (a labconsumer.Answer[record], _ error) {
+	body, err := json.Marshal(r)
+	f.must(err)
+	answer := f.try(streamsAPI+operation, "%s", body)
+	if answer.Code != "" {
+		return a, fmt.Errorf("%s %s: %s", operation, body, answer.Raw)
+	}
+	err = json.Unmarshal(answer.Raw, &a)
+	return a, err
+}
+
+// poll looks for shards, and reads a page of each whose turn has come.
+func (f *follower) poll(limit int) {
+	f.Helper()
+	f.must(f.reader.Discover(f.Context()))
+	for _, s := range f.reader.Shards {
+		if s.Ready() {
+			records, err := f.reader.Read(f.Context(), s, limit)
+			f.must(err)
+			f.records = append(f.records, records...)
 		}
-		more = d.LastEvaluatedShardID != ""
-	}
-	for i, iterator := range f.iterators {
-		records, next := c.drain(iterator, 100)
-		f.records, f.iterators[i] = append(f.records, records...), next
 	}
 }
 
-func TestConsumersFindNewShardsByTheirIDs(t *testing.T) {
+func TestConsumersOfThreeKindsGetEveryRecordOnce(t *testing.T) {
 	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
 		g := startGrownTable(t, network)
 		c := g.createStreamed(2, bothImages)
 		early := g.recolour("", "red")
 		bubble.Advance(2 * time.Second)
-		fromStart, fromLatest := &follower{}, &follower{since: time.Now()}
-		var later []string
-		for _, step := range []func() []string{
-			func() []string { return nil },
-			func() []string { return slices.Concat(g.splitTo(4, "one"), g.recolour("red", "green")) },
-			func() []string { return slices.Concat(g.splitTo(10, "two"), g.recolour("green", "blue")) },
-		} {
-			later = append(later, step()...)
-			fromStart.poll(c)
-			c.gateway = g.world.gateway() // it has listed nothing yet
-			fromLatest.poll(c)
+		followers := []*follower{c.follower(labconsumer.ListsAll), c.follower(labconsumer.AfterHighest), c.follower(labconsumer.FromLatest)}
+		poll := func() {
+			restarted := g.world.gateway() // it has listed nothing yet
+			for _, f := range followers {
+				f.gateway = restarted
+				f.reader.Restart()
+				f.poll(5) // this leaves it behind
+			}
 		}
-		g.expectRecords(fromStart.records, slices.Concat(early, later)...)
-		g.expectRecords(fromLatest.records, later...)
-		if all := c.shards(); len(all) != len(fromStart.iterators) || c.createdAt(all[len(all)-1].ShardID).After(time.Now()) {
-			g.Errorf("the consumer knows %d of the shards %v", len(fromStart.iterators), all)
+		poll()
+		later := slices.Concat(g.splitTo(4, "one"), g.recolour("red", "green"))
+		poll()
+		later = slices.Concat(later, g.splitTo(10, "two"), g.recolour("green", "blue"))
+		g.do("DeleteTable", itemsTable)
+		g.createStreamed(1, bothImages)
+		g.put("t0", "of the next table")
+		poll()
+
+		all := c.shards()
+		for _, f := range followers {
+			for polls := 0; !f.reader.Finished() && polls < len(all); polls++ {
+				f.poll(1000)
+			}
+			if !f.reader.Finished() || len(f.reader.Shards) != len(all) {
+				t.Errorf("kind %d knows %d of %d shards, or has not finished them", f.reader.Kind, len(f.reader.Shards), len(all))
+			}
+			if f.reader.Kind == labconsumer.FromLatest {
+				g.expectRecords(f.records, later...)
+			} else {
+				g.expectRecords(f.records, slices.Concat(early, later)...)
+			}
+		}
+		isGrandchild := func(s *labconsumer.Shard) bool { return s.Parent != nil && s.Parent.Parent != nil }
+		newest, err := labconsumer.Created(all[len(all)-1].ShardID)
+		if !slices.ContainsFunc(followers[0].reader.Shards, isGrandchild) || newest.After(time.Now()) || err != nil {
+			t.Errorf("the shards lack two levels of splits, or have a wrong time (%v): %v", err, all)
 		}
 	})
 }
