@@ -235,7 +235,8 @@ func (g *grownTable) checkCalls() {
 	} {
 		var most work
 		for i := range 8 {
-			bubble.Advance(time.Second) // for the locks of the last call to end
+			g.do("DescribeTimeToLive", itemsTable) // begins a new term of the cached schema
+			bubble.Advance(time.Second)            // for the locks of the last call to end
 			version := g.directoryVersion()
 			g.counter.take()
 			shard := i * len(g.ids) / 8
