@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -53,7 +55,7 @@ func checkTimes(t *testing.T, dir string) {
 
 const streamsAPI = "DynamoDBStreams_20120810."
 
-// checkStoredStream continues from the iterator that a consumer has saved, and requires the records that it got then.
+// checkStoredStream continues from the iterator that a consumer has saved, and from a checkpoint, and requires the records that it got then.
 func checkStoredStream(g dynamoGateway, dir string) {
 	type item map[string]struct{ S, N string }
 	var got, want struct {
@@ -76,6 +78,31 @@ func checkStoredStream(g dynamoGateway, dir string) {
 	if !reflect.DeepEqual(got, want) {
 		g.t.Errorf("the records are\n%+v, but were\n%+v", got, want)
 	}
+
+	arn, shardID := savedShard(g, dir)
+	resume := fmt.Sprintf(`{"StreamArn": %q, "ShardId": %q, "ShardIteratorType": "AFTER_SEQUENCE_NUMBER", "SequenceNumber": %q}`,
+		arn, shardID, want.Records[0].Dynamodb.SequenceNumber)
+	iterator := g.expect(streamsAPI+"GetShardIterator", resume, "")
+	got.Records = nil
+	check(g.t, json.Unmarshal(g.expect(streamsAPI+"GetRecords", string(iterator), ""), &got))
+	if !reflect.DeepEqual(got.Records, want.Records[1:]) {
+		g.t.Errorf("after a checkpoint, the records are\n%+v, but were\n%+v", got.Records, want.Records[1:])
+	}
+	g.expect(streamsAPI+"DescribeStream", fmt.Sprintf(`{"StreamArn": %q}`, arn), shardID)
+}
+
+// savedShard returns the ARN and the shard ID for which v0.8 has issued the saved iterator.
+// It spells out the formats of that release, so that it does not follow a change of the gateway's.
+func savedShard(g dynamoGateway, dir string) (arn, shardID string) {
+	var saved struct{ ShardIterator string }
+	check(g.t, json.Unmarshal([]byte(savedText(g.t, dir, "iterator.json")), &saved))
+	r := wire.NewReader(must(base64.RawURLEncoding.DecodeString(saved.ShardIterator)))
+	r.U8()
+	table, label := r.Bytes(255), r.Bytes(64)
+	root, depth, prefix := r.U8(), r.U8(), r.U64()
+	created := must(time.Parse("2006-01-02T15:04:05.000", string(label)))
+	return fmt.Sprintf("arn:aws:dynamodb:us-east-1:111122223333:table/%s/stream/%s", table, label),
+		fmt.Sprintf("shardId-%020d-%02x%016x%02x", created.UnixMilli(), root, prefix, depth)
 }
 
 // checkProtocol8Contents checks what both the node and its backup have.
