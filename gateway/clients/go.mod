@@ -7,8 +7,8 @@ replace github.com/tagma-db/tagma => ../..
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/aws/aws-sdk-go-v2 v1.52.2
-	github.com/aws/aws-sdk-go-v2/service/dynamodb v1.76.6
-	github.com/aws/aws-sdk-go-v2/service/dynamodbstreams v1.50.6
+	github.com/aws/aws-sdk-go-v2/service/dynamodb v1.76.10
+	github.com/aws/aws-sdk-go-v2/service/dynamodbstreams v1.50.10
 	github.com/cockroachdb/pebble/v2 v2.1.7
 	github.com/gorilla/websocket v1.5.4-0.20240701034025-d67f41855da4
 	github.com/tagma-db/tagma v0.0.0-00010101000000-000000000000
@@ -41,7 +41,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/internal/v4a v1.5.27 // indirect
 	github.com/aws/aws-sdk-go-v2/service/internal/accept-encoding v1.13.37 // indirect
 	github.com/aws/aws-sdk-go-v2/service/internal/checksum v1.11.28 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/endpoint-discovery v1.13.23 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/endpoint-discovery v1.13.27 // indirect
 	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.14.27 // indirect
 	github.com/aws/aws-sdk-go-v2/service/internal/s3shared v1.21.9 // indirect
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.10 // indirect

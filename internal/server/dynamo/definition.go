@@ -244,6 +244,9 @@ func (s *tableSettings) check(v *violations) {
 	s.StreamSpecification.check(v)
 	v.enum("billingMode", s.BillingMode, provisioned, payPerRequest)
 	v.enum("tableClass", s.TableClass, "STANDARD", "STANDARD_INFREQUENT_ACCESS")
+	if s.SSESpecification != nil {
+		v.enum("sSESpecification.sSEType", s.SSESpecification.SSEType, "AES256", "KMS")
+	}
 }
 
 // applyTo changes the settings that are given. It refuses those on whose effect an application would rely.

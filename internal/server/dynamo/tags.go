@@ -78,9 +78,17 @@ func (c *call) untagResource(ctx context.Context, in *tagsInput) (empty, error) 
 	return empty{}, err
 }
 
-func (c *call) listTags(ctx context.Context, in *tagsInput) (out struct{ Tags tags }, _ error) {
+type listTagsInput struct {
+	tagsInput
+	NextToken string
+}
+
+func (c *call) listTags(ctx context.Context, in *listTagsInput) (out struct{ Tags tags }, _ error) {
 	if err := in.checkARN(); err != nil {
 		return out, err
+	}
+	if in.NextToken != "" {
+		return out, apierr.Invalid("A NextToken is not supported, because the first answer has all tags. Leave it out.")
 	}
 	t, err := c.schemaOf(ctx, &in.ResourceArn)
 	if err != nil {

@@ -34,6 +34,12 @@ func TestClients(t *testing.T) {
 	forEach(slices.Concat(longTests, suite.others(t)), 4, func(name string) { suite.test(t, name) })
 }
 
+// TestDynamoDBModel compares a gateway with the model in AWS's SDK.
+func TestDynamoDBModel(t *testing.T) {
+	testenv.FullTier(t)
+	clientSuite{dir: t.TempDir()}.run(t, "go", "test", "./dynamomodel")
+}
+
 // dependOnManual ties the cached result to the pages that TestManual reads in another process.
 func dependOnManual(t *testing.T) {
 	root := os.DirFS(testcluster.Source(t))
