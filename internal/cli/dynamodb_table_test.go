@@ -93,6 +93,37 @@ func (d *dynamoTable) expect(stdin, line string, code int, want string) string {
 	return stderr
 }
 
+func TestRemainsOfADeletedTableAreListedAndRemoved(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	quick := dynamostore.New(d.client, "dynamodb", dynamostore.Options{Tick: 10 * time.Millisecond})
+	create := func() {
+		table := &schema.Table{Name: "orders", Key: schema.Key{Partition: []schema.Attribute{{Name: "id", Type: attr.TypeString}}}}
+		d.must(dynamostore.AddStream(table, schema.NoImages))
+		d.must(quick.Create(t.Context(), table))
+	}
+	expectSchemas := func(want int) {
+		t.Helper()
+		if found, err := quick.Schemas(t.Context(), "orders"); len(found) != want || (want == 0) != errors.Is(err, client.ErrNoTable) {
+			t.Fatalf("%d tables have the name (%v), want %d", len(found), err, want)
+		}
+	}
+	replace := func() {
+		_, err := quick.Delete(t.Context(), "orders")
+		d.must(err)
+		create()
+		expectSchemas(2)
+	}
+	create()
+	replace()
+	d.expect("", "table ls --keyspace dynamodb", exitDone, "tagma table delete orders --keyspace=dynamodb --remains --yes")
+	d.expect("", "table delete orders --keyspace=dynamodb --remains --yes", exitDone, "")
+	expectSchemas(1)
+	replace()
+	d.expect("", "table delete orders --keyspace dynamodb --yes", exitDone, "")
+	expectSchemas(0)
+}
+
 func TestLoadTakesOnlyRowsOfADynamoDBTable(t *testing.T) {
 	t.Parallel()
 	d := newDynamoTable(t, nil)

@@ -33,22 +33,37 @@ func newTableReport(name string, t *client.Table) tableReport {
 }
 
 func (a *app) tableCmd() *cobra.Command {
-	var yes bool
+	var yes, remains bool
 	remove := a.leaf("delete NAME", "Delete a table with its shards, history and users", "orders --yes", func(cmd *cobra.Command, c *client.Client, given []string) error {
 		if !yes {
 			return usage("add --yes to confirm", "deleting table %q cannot be undone", given[0])
 		}
-		if err := a.deleteTable(cmd, c, given[0]); err != nil {
+		if !remains {
+			if err := a.deleteTable(cmd, c, given[0]); err != nil {
+				return err
+			}
+		}
+		purged, err := purgeRemains(cmd.Context(), c, given[0])
+		if err != nil {
 			return err
 		}
-		return a.tell(tableReport{Format: 1, Name: given[0]}, "deleted table %s", given[0])
+		report := tableReport{Format: 1, Name: given[0]}
+		if remains {
+			return a.tell(report, "removed the remains of deleted tables named %s (%d)", given[0], purged)
+		}
+		return a.tell(report, "deleted table %s", given[0])
 	})
 	remove.Long = `Delete removes a table, and the nodes return its disk space in the background. It works
 at the quota and on a full disk. If it is interrupted, repeat it with any key that may
 delete the table. It needs the admin right, and refuses a permanent table.
 
 It also rolls back an interrupted tagma table create. It spares a table
-that is restored while it runs, and refuses a DynamoDB table that has deletion protection.`
+that is restored while it runs, and refuses a DynamoDB table that has deletion protection.
+
+DynamoDB's DeleteTable keeps the data of a table with a stream for 24 hours. This command
+keeps nothing, and also removes those remains of earlier tables of the name. With --remains,
+it removes only them.`
+	remove.Flags().BoolVar(&remains, "remains", false, "remove only what deleted DynamoDB tables of this name have kept")
 	remove.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
 	remove.Flags().BoolVar(&a.raw, "raw", false, "ignore the deletion protection of a DynamoDB table")
 

@@ -33,6 +33,8 @@ type tableList struct {
 	Details []tableReport `json:"details,omitempty"`
 	Others  []tableReport `json:"other_tables,omitempty"`
 
+	Deleted []deletedTable `json:"deleted_tables,omitempty"` // of the command's keyspace, by name
+
 	Unavailable []uint64 `json:"unavailable_groups,omitempty"` // Others may lack their tables
 }
 
@@ -47,6 +49,11 @@ func (a *app) tableLsCmd() *cobra.Command {
 			return err
 		}
 		list := tableList{Format: 1, Tables: append([]string{}, names...)}
+		if !denied {
+			if list.Deleted, err = a.deletedTables(ctx, c); err != nil {
+				return err
+			}
+		}
 		onTerminal := a.format == "simple" && isTerminal(a.out)
 		if !long && a.format != "json" && !onTerminal {
 			wantsHint := len(names) == 0 || isTerminal(a.err) // a script that has its names does not wait for all groups
