@@ -92,6 +92,7 @@ clients: ## etcd's clients at length: random requests, events, leases, histories
 	EVENTS=10000000 LEASES=1000 HISTORIES=100 $(ETCD) 'Events$$|Leases$$|Histories'
 	ROBUSTNESS=10 $(ETCD) Robustness
 	AWAIT_ETCD_COMPACTOR=1 $(ETCD) CompactionByRevision
+	$(GO) test -C gateway/clients -count=1 ./dynamomodel
 	TROUBLE=liar $(ETCD) .
 	TROUBLE=kills $(ETCD) .
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/internal/test/bubble"
@@ -140,6 +141,25 @@ func TestOldestStreamOfAnOftenDeletedTableExpiresEarly(t *testing.T) {
 			t.Errorf("the streams are\n%s", strings.Join(listed, "\n"))
 		}
 	})
+}
+
+func TestDeletionAtTheQuotaLosesNoRecord(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, nil)
+	g := newWorld(t, cluster).gateway()
+	c := g.createStreamed(1, bothImages)
+	g.fill("a", 8, 1000)
+	quota := &directory.Configure{Name: directory.QuotaSetting + g.keyspace + "/tables/items/*", Value: "4KiB"}
+	cluster.Submit(testcluster.Admin(t, cluster.Options), quota)
+	testcluster.Until(t, "the quota applies", func() bool {
+		return g.try("PutItem", `{"TableName": "items", "Item": {"id": {"S": "b"}}}`).Code == invalid
+	})
+	if a := g.expect(invalid, "DeleteTable", itemsTable); !strings.Contains(a.Message, "`tagma table delete`") {
+		t.Errorf("the refusal is %s", a.Raw)
+	}
+	if records := c.readAll(1000); len(records) < 8 || c.status() != "ENABLED" {
+		t.Errorf("the stream is %s, and has %d records", c.status(), len(records))
+	}
 }
 
 func TestPurgeSparesARestoredTable(t *testing.T) {

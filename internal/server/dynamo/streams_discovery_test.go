@@ -10,6 +10,8 @@ import (
 	"time"
 
 	labconsumer "github.com/tagma-db/tagma/internal/lab/consumer"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 )
 
@@ -52,7 +54,8 @@ func (f *follower) poll(limit int) {
 	}
 }
 
-func TestConsumersOfThreeKindsGetEveryRecordOnce(t *testing.T) {
+// Consumers of three kinds get every record once and in order, through two levels of splits, restarts and their table's deletion.
+func TestConsumersFindNewShardsByTheirIDs(t *testing.T) {
 	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
 		g := startGrownTable(t, network)
 		c := g.createStreamed(2, bothImages)
@@ -94,6 +97,17 @@ func TestConsumersOfThreeKindsGetEveryRecordOnce(t *testing.T) {
 		newest, err := labconsumer.Created(all[len(all)-1].ShardID)
 		if !slices.ContainsFunc(followers[0].reader.Shards, isGrandchild) || newest.After(time.Now()) || err != nil {
 			t.Errorf("the shards lack two levels of splits, or have a wrong time (%v): %v", err, all)
+		}
+	})
+}
+
+func TestWaitForAClockThatIsFarBehindCanBeRepeated(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, g *gateway) {
+		g.createStreamed(1, bothImages)
+		table := g.table().ControlPlane()
+		g.must(table.AwaitTime(t.Context(), time.Now().Unix()+2))
+		if err := table.AwaitTime(t.Context(), time.Now().Unix()+60); err == nil || store.Explain(err).Code != apierr.Throttling {
+			t.Errorf("a group that is a minute behind gives %v", err)
 		}
 	})
 }
