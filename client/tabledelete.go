@@ -163,7 +163,8 @@ func causeOf(err error) string {
 
 // destroy deletes the descriptor last, because it is all that a repetition needs. Its
 // conditions spare a table that was created after a concurrent deletion.
-func (t *Table) destroy(ctx context.Context, stored kv.KV, index *Client, entries []kv.KV, dispose shardDisposal) error {
+func (t *Table) destroy(ctx context.Context, stored kv.KV, index *Client, entries []kv.KV,
+	dispose shardDisposal) error {
 	sameTable := kv.Compare{Interval: descriptorKey, Target: kv.TargetCreate, Number: stored.Create}
 	if err := abandonCreations(ctx, t.home, "", sameTable); err != nil {
 		return err

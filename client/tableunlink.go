@@ -12,8 +12,9 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// A deleted DynamoDB table must keep its shards for a while, because their history is its stream. The names of the shards
-// have the table's ID, so a later table of the same name does not meet them. Such a table is unlinked, like an open file:
+// A deleted DynamoDB table must keep its shards for a while, because their history is its stream. The names of the
+// shards have the table's ID, so a later table of the same name does not meet them. Such a table is unlinked, like an
+// open file:
 //
 //  1. The index gets the entry "T/deleted/ID", from which whoever may delete tables learns what to purge, and when.
 //  2. The keyspace K/tables/T/deleted gets the same under the key ID, for readers whose keys are confined to the table.
@@ -119,8 +120,9 @@ func (p ControlPlane) decodeUnlinked(name string, pair kv.KV) (UnlinkedTable, bo
 	return UnlinkedTable{name, time.UnixMilli(record.Until), uncachedTable(name, home, layout).Raw(), pair}, true
 }
 
-// Purge deletes the shards of a table that Unlinked has returned, and can be repeated. It spares them if the table has its
-// name, because it was restored or its unlinking is unfinished. If the table changes meanwhile, it fails with [ErrConflict].
+// Purge deletes the shards of a table that Unlinked has returned, and can be repeated. It spares them if the table
+// has its name, because it was restored or its unlinking is unfinished. If the table changes meanwhile, it fails with
+// [ErrConflict].
 func (p ControlPlane) Purge(ctx context.Context, u UnlinkedTable) error {
 	err := p.purge(ctx, u)
 	if errors.Is(err, errReplaced) {
@@ -134,7 +136,8 @@ func (p ControlPlane) purge(ctx context.Context, u UnlinkedTable) error {
 	if err := t.home.ControlPlane().RequireErase(ctx); err != nil {
 		return err
 	}
-	// A restored table may be unlinked again. That writes in the opposite order, so an unchanged entry vouches for these reads.
+	// A restored table may be unlinked again. That writes in the opposite order, so an unchanged entry vouches for these
+	// reads.
 	named, opened, err := t.home.Range(ctx, kv.Range{Interval: descriptorKey})
 	if err != nil {
 		return err

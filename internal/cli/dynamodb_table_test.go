@@ -98,13 +98,15 @@ func TestRemainsOfADeletedTableAreListedAndRemoved(t *testing.T) {
 	d := newDynamoTable(t, nil)
 	quick := dynamostore.New(d.client, "dynamodb", dynamostore.Options{Tick: 10 * time.Millisecond})
 	create := func() {
-		table := &schema.Table{Name: "orders", Key: schema.Key{Partition: []schema.Attribute{{Name: "id", Type: attr.TypeString}}}}
+		table := &schema.Table{Name: "orders"}
+		table.Key.Partition = []schema.Attribute{{Name: "id", Type: attr.TypeString}}
 		d.must(dynamostore.AddStream(table, schema.NoImages))
 		d.must(quick.Create(t.Context(), table))
 	}
 	expectSchemas := func(want int) {
 		t.Helper()
-		if found, err := quick.Schemas(t.Context(), "orders"); len(found) != want || (want == 0) != errors.Is(err, client.ErrNoTable) {
+		found, err := quick.Schemas(t.Context(), "orders")
+		if len(found) != want || (want == 0) != errors.Is(err, client.ErrNoTable) {
 			t.Fatalf("%d tables have the name (%v), want %d", len(found), err, want)
 		}
 	}

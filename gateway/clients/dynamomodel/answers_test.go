@@ -52,8 +52,9 @@ func (seen fieldsSeen) note(t *testing.T, path string, v reflect.Value) {
 	}
 }
 
-func noted[T dynamodbstreams.ListStreamsOutput | dynamodbstreams.DescribeStreamOutput | dynamodbstreams.GetShardIteratorOutput |
-	dynamodbstreams.GetRecordsOutput](t *testing.T, seen fieldsSeen, output *T, err error) {
+func noted[T dynamodbstreams.ListStreamsOutput | dynamodbstreams.DescribeStreamOutput |
+	dynamodbstreams.GetShardIteratorOutput | dynamodbstreams.GetRecordsOutput](
+	t *testing.T, seen fieldsSeen, output *T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +68,9 @@ func TestAnswersOfStreamsHaveEveryField(t *testing.T) {
 	g, ctx, seen := startGateway(t), t.Context(), fieldsSeen{}
 	server := httptest.NewServer(g.handler)
 	defer server.Close()
-	credentials := aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return g.credentials, nil })
+	credentials := aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
+		return g.credentials, nil
+	})
 	sdk := dynamodbstreams.NewFromConfig(aws.Config{Region: region, BaseEndpoint: &server.URL, Credentials: credentials})
 	for version := range 2 {
 		g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": "a"}, "version": {"N": "`+strconv.Itoa(version)+`"}}}`)

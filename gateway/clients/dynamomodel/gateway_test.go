@@ -1,7 +1,6 @@
 package dynamomodel
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -80,7 +79,7 @@ func (g *gateway) send(target, body string) (a answer) {
 	r := httptest.NewRequest(http.MethodPost, "http://127.0.0.1/", strings.NewReader(body))
 	r.Header.Set("X-Amz-Target", target)
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(body)))
-	if err := v4.NewSigner().SignHTTP(context.Background(), g.credentials, r, sum, "dynamodb", region, time.Now()); err != nil {
+	if err := v4.NewSigner().SignHTTP(g.Context(), g.credentials, r, sum, "dynamodb", region, time.Now()); err != nil {
 		g.Fatal(err)
 	}
 	recorder := httptest.NewRecorder()

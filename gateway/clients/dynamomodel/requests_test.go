@@ -17,8 +17,8 @@ import (
 	streamschemas "github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/schemas"
 )
 
-// A gateway reads a parameter if a value of the wrong type gives a SerializationException. It knows an enum's value if that
-// does not get the refusal that a made-up value gets. Anything else must be refused as not supported.
+// A gateway reads a parameter if a value of the wrong type gives a SerializationException. It knows an enum's value
+// if that does not get the refusal that a made-up value gets. Anything else must be refused as not supported.
 func TestEveryParameterIsServedOrRefused(t *testing.T) {
 	t.Parallel()
 	g := startGateway(t)
@@ -74,7 +74,8 @@ func (p parameter) try(value string) answer { return p.send(p.target, p.request(
 
 // within returns a place in p's value. The format has one verb for the JSON there.
 func (p parameter) within(step, format string) parameter {
-	return parameter{p.gateway, p.target, p.path + step, func(value string) string { return p.request(fmt.Sprintf(format, value)) }}
+	request := func(value string) string { return p.request(fmt.Sprintf(format, value)) }
+	return parameter{p.gateway, p.target, p.path + step, request}
 }
 
 func (a answer) unsupported() bool {
@@ -89,10 +90,12 @@ var needed = map[string]string{
 	"AttributeValueUpdate.Value":       `{"S": "a"}`,
 }
 
-// siblings returns the members of a structure, other than one, without which a request would fail before that one is looked at.
+// siblings returns the members of a structure, other than one, without which a request would fail before that one is
+// looked at.
 func (p parameter) siblings(of reflect.Type, but string) (members string) {
 	usual := map[string]string{
-		"TableName": `"items"`, "Key": `{"id": {"S": "a"}}`, "Item": `{"id": {"S": "a"}}`, "StreamArn": strconv.Quote(p.streamARN),
+		"TableName": `"items"`, "Key": `{"id": {"S": "a"}}`, "Item": `{"id": {"S": "a"}}`,
+		"StreamArn": strconv.Quote(p.streamARN),
 	}
 	for field := range of.Fields() {
 		if value := cmp.Or(usual[field.Name], needed[of.Name()+"."+field.Name]); value != "" && field.Name != but {
@@ -150,7 +153,8 @@ func (p parameter) checkEnum(values reflect.Value) {
 		return
 	}
 	for _, value := range values.Seq2() {
-		if a := p.try(strconv.Quote(value.String())); a.Message == strings.ReplaceAll(refusal.Message, madeUp, value.String()) {
+		a := p.try(strconv.Quote(value.String()))
+		if a.Message == strings.ReplaceAll(refusal.Message, madeUp, value.String()) {
 			p.Errorf("%s lacks the value %s: %s", p.path, value, a.Message)
 		}
 	}

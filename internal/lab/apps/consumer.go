@@ -73,8 +73,9 @@ func judged(err error) error {
 	return err
 }
 
-// join precedes the first write. A consumer that starts at LATEST does so in all shards that exist, and so must get every record.
-// Its time is just after theirs, and not this computer's, because a run may set the nodes' clocks wrong.
+// join precedes the first write. A consumer that starts at LATEST does so in all shards that exist, and so must get
+// every record. Its time is just after theirs, and not this computer's, because a run may set the nodes' clocks
+// wrong.
 func (c *streamConsumer) join(ctx context.Context, arn string) error {
 	c.reader.ARN, c.reader.Shards = arn, nil
 	if c.reader.Kind != consumer.FromLatest {

@@ -145,7 +145,8 @@ func (c *Consumer[R]) add(ctx context.Context, id, parentID string) error {
 	return nil
 }
 
-// position gets an iterator, or "" at the shard's end. It sometimes resumes at the checkpoint itself, and reads that record again.
+// position gets an iterator, or "" at the shard's end. It sometimes resumes at the checkpoint itself, and reads that
+// record again.
 func (c *Consumer[R]) position(ctx context.Context, s *Shard) (iterator string, _ error) {
 	r := Request{StreamArn: c.ARN, ShardID: s.ID, ShardIteratorType: "TRIM_HORIZON", SequenceNumber: s.Checkpoint}
 	inclusive := s.Checkpoint != "" && rand.IntN(3) == 0

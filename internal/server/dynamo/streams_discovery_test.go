@@ -30,7 +30,8 @@ func (c consumer) follower(kind labconsumer.Kind) *follower {
 	return f
 }
 
-func (f *follower) call(_ context.Context, operation string, r labconsumer.Request) (a labconsumer.Answer[record], _ error) {
+func (f *follower) call(_ context.Context, operation string, r labconsumer.Request) (
+	a labconsumer.Answer[record], _ error) {
 	body, err := json.Marshal(r)
 	f.must(err)
 	answer := f.try(streamsAPI+operation, "%s", body)
@@ -54,14 +55,16 @@ func (f *follower) poll(limit int) {
 	}
 }
 
-// Consumers of three kinds get every record once and in order, through two levels of splits, restarts and their table's deletion.
+// Consumers of three kinds get every record once and in order, through two levels of splits, restarts and their
+// table's deletion.
 func TestConsumersFindNewShardsByTheirIDs(t *testing.T) {
 	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
 		g := startGrownTable(t, network)
 		c := g.createStreamed(2, bothImages)
 		early := g.recolour("", "red")
 		bubble.Advance(2 * time.Second)
-		followers := []*follower{c.follower(labconsumer.ListsAll), c.follower(labconsumer.AfterHighest), c.follower(labconsumer.FromLatest)}
+		followers := []*follower{c.follower(labconsumer.ListsAll), c.follower(labconsumer.AfterHighest),
+			c.follower(labconsumer.FromLatest)}
 		poll := func() {
 			restarted := g.world.gateway() // it has listed nothing yet
 			for _, f := range followers {
@@ -106,7 +109,8 @@ func TestWaitForAClockThatIsFarBehindCanBeRepeated(t *testing.T) {
 		g.createStreamed(1, bothImages)
 		table := g.table().ControlPlane()
 		g.must(table.AwaitTime(t.Context(), time.Now().Unix()+2))
-		if err := table.AwaitTime(t.Context(), time.Now().Unix()+60); err == nil || store.Explain(err).Code != apierr.Throttling {
+		err := table.AwaitTime(t.Context(), time.Now().Unix()+60)
+		if err == nil || store.Explain(err).Code != apierr.Throttling {
 			t.Errorf("a group that is a minute behind gives %v", err)
 		}
 	})

@@ -55,7 +55,8 @@ func checkTimes(t *testing.T, dir string) {
 
 const streamsAPI = "DynamoDBStreams_20120810."
 
-// checkStoredStream continues from the iterator that a consumer has saved, and from a checkpoint, and requires the records that it got then.
+// checkStoredStream continues from the iterator that a consumer has saved, and from a checkpoint, and requires the
+// records that it got then.
 func checkStoredStream(g dynamoGateway, dir string) {
 	type item map[string]struct{ S, N string }
 	var got, want struct {
@@ -80,7 +81,8 @@ func checkStoredStream(g dynamoGateway, dir string) {
 	}
 
 	arn, shardID := savedShard(g, dir)
-	resume := fmt.Sprintf(`{"StreamArn": %q, "ShardId": %q, "ShardIteratorType": "AFTER_SEQUENCE_NUMBER", "SequenceNumber": %q}`,
+	resume := fmt.Sprintf(`{"StreamArn": %q, "ShardId": %q,
+		"ShardIteratorType": "AFTER_SEQUENCE_NUMBER", "SequenceNumber": %q}`,
 		arn, shardID, want.Records[0].Dynamodb.SequenceNumber)
 	iterator := g.expect(streamsAPI+"GetShardIterator", resume, "")
 	got.Records = nil

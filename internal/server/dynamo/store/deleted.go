@@ -16,8 +16,8 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// A stream outlives its table, and its records are the history of the table's shards. So the deletion of a table with a stream
-// keeps the shards, and copies nothing. After the schema has its mark, any gateway takes these steps:
+// A stream outlives its table, and its records are the history of the table's shards. So the deletion of a table with
+// a stream keeps the shards, and copies nothing. After the schema has its mark, any gateway takes these steps:
 //
 //  1. It clears the fences, which stops all writers, and stores the end of the stream.
 //  2. It waits until no gateway reads items with an unmarked schema (recheck.go).
@@ -26,7 +26,8 @@ import (
 //
 // A restore of a table replaces all shards under its name, and so ends the streams of deleted ones too.
 
-// maxDeleted bounds the deleted tables of one name that keep their streams. A further one makes the oldest expire early.
+// maxDeleted bounds the deleted tables of one name that keep their streams. A further one makes the oldest expire
+// early.
 const maxDeleted = maxStreams
 
 var errNoSpaceForStream = apierr.Invalid("There is no space to keep the table's stream after its deletion. " +
@@ -45,7 +46,7 @@ func (s *Store) unlink(ctx context.Context, t *Table) error {
 	if err != nil {
 		return err
 	}
-	if !ended.Deleting || !hasRecords(ended) { // it was restored or recovered, and the next attempt sees what is left to do
+	if !ended.Deleting || !hasRecords(ended) { // it was restored or recovered; the next attempt sees what is left
 		return ErrConflict
 	}
 	if !async.Sleep(ctx, s.untilRechecked(ended)) {

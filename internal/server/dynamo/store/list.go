@@ -36,7 +36,8 @@ func (s *Store) listed(ctx context.Context) (names, deleted []string, _ error) {
 // tablesAtOnce is how many tables List reads concurrently.
 const tablesAtOnce = 32
 
-// List returns the first tables whose names come after a given one, among those that the key may read, and whether there are more.
+// List returns the first tables whose names come after a given one, among those that the key may read, and whether
+// there are more.
 func (s *Store) List(ctx context.Context, after string, limit int) (names []string, more bool, err error) {
 	stored, _, err := s.listed(ctx)
 	if err != nil {
@@ -98,7 +99,8 @@ func (s *Store) schemasOf(ctx context.Context, stored string, withDeleted bool) 
 
 // firstSchemas reads Tagma tables until it has the first count schemas whose names come after a given one. It leaves
 // out those that are no DynamoDB tables, or that the key may not read. Schemas of one name stay together.
-func firstSchemas(stored []string, after string, count int, read func(string) ([]*schema.Table, error)) ([]*schema.Table, error) {
+func firstSchemas(stored []string, after string, count int,
+	read func(string) ([]*schema.Table, error)) ([]*schema.Table, error) {
 	// The order of shortened names is only known from their schemas, but each begins like its table's name.
 	slices.SortFunc(stored, func(a, b string) int { return strings.Compare(knownStart(a), knownStart(b)) })
 	stored = slices.DeleteFunc(stored, func(name string) bool {
@@ -120,7 +122,8 @@ func firstSchemas(stored []string, after string, count int, read func(string) ([
 		if err != nil {
 			return nil, err
 		}
-		tables = slices.DeleteFunc(append(tables, slices.Concat(found...)...), func(t *schema.Table) bool { return t.Name <= after })
+		tables = append(tables, slices.Concat(found...)...)
+		tables = slices.DeleteFunc(tables, func(t *schema.Table) bool { return t.Name <= after })
 		slices.SortFunc(tables, func(a, b *schema.Table) int { return strings.Compare(a.Name, b.Name) })
 		stored = stored[len(found):]
 	}

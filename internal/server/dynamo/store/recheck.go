@@ -8,13 +8,15 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 )
 
-// A read of items compares no fence. It learns of its table's deletion from the shard, which is gone. But a table with a
-// stream keeps its shards (deleted.go), so a gateway would go on serving its items, even after the name has a new table.
-// Therefore a cached schema has a term, and such a deletion waits for that to pass before it frees the name.
+// A read of items compares no fence. It learns of its table's deletion from the shard, which is gone. But a table
+// with a stream keeps its shards (deleted.go), so a gateway would go on serving its items, even after the name has a
+// new table. Therefore a cached schema has a term, and such a deletion waits for that to pass before it frees the
+// name.
 //
-// The term is short only if the schema has a stream. The deletion waits for the longer one while the first stream is younger than that.
-// In the last tick of a term, a request has the schema read in the background, so steady traffic never waits.
-// If the schema's shard does not answer, requests go on with the cached schema, because their own shards may be up.
+// The term is short only if the schema has a stream. The deletion waits for the longer one while the first stream is
+// younger than that. In the last tick of a term, a request has the schema read in the background, so steady traffic
+// never waits. If the schema's shard does not answer, requests go on with the cached schema, because their own shards
+// may be up.
 
 const (
 	streamTermTicks = 2
