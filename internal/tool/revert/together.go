@@ -129,5 +129,6 @@ func (r *runner) lastTransacted(ctx context.Context, e *entry) (bool, error) {
 
 // exceedsTransaction reports whether writes were refused because one transaction cannot have them.
 func exceedsTransaction(err error) bool {
-	return errors.Is(err, kv.CodeTooLarge) || errors.Is(err, kv.CodeTooManyOps) || errors.Is(err, kv.CodeNotFlat)
+	return errors.Is(err, kv.CodeTooLarge) || errors.Is(err, kv.CodeTooManyOps) || errors.Is(err, kv.CodeTooManyRows) ||
+		errors.Is(err, kv.CodeNotFlat)
 }

@@ -152,7 +152,8 @@ func (k *task) storeEntries(ctx context.Context, batch []newEntry) error {
 }
 
 func fewerMayFit(err error) bool {
-	return errors.Is(err, kv.CodeTooLarge) || errors.Is(err, kv.CodeTooManyOps) || errors.Is(err, ErrConflict)
+	return errors.Is(err, kv.CodeTooLarge) || errors.Is(err, kv.CodeTooManyOps) || errors.Is(err, kv.CodeTooManyRows) ||
+		errors.Is(err, ErrConflict)
 }
 
 // withoutChanged follows a batch whose compares have failed, and returns the entries whose items are still the same.

@@ -117,7 +117,8 @@ func Explain(err error) *apierr.Error {
 	case errors.Is(err, client.ErrDenied), code == kv.CodeNoUser, code == kv.CodeNotLoggedIn, code == kv.CodeDenied:
 		return apierr.New(apierr.AccessDenied, "%v", err)
 	case errors.Is(err, client.ErrNoSpace), errors.Is(err, client.ErrCrossRoute), errors.Is(err, client.ErrTableArgument), errors.Is(err, errors.ErrUnsupported),
-		code == kv.CodeTooLarge, code == kv.CodeTooManyOps, code == kv.CodeAnswerTooLarge, code == kv.CodePermanent:
+		code == kv.CodeTooLarge, code == kv.CodeTooManyOps, code == kv.CodeTooManyRows,
+		code == kv.CodeAnswerTooLarge, code == kv.CodePermanent:
 		return apierr.New(apierr.Validation, "%v", err)
 	}
 	return apierr.New(apierr.Throttling, "The request was not carried out: %v", err)
