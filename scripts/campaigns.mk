@@ -21,8 +21,8 @@ worst-operation: ## no operation that a hostile tenant draws with SEED holds a n
 check-root: ## commands that root runs in other users' directories (needs root)
 	$(GO) test -count=1 -tags root -run '^TestRoot' ./internal/base/asowner ./node/internal/scratch ./internal/tool/health ./internal/cli
 
-dynamodb-memory: ## a DynamoDB gateway survives floods under a limit of twice its budget, and takes the largest legal requests (needs root)
-	$(GO) test -count=1 -tags root -run '^TestRoot' -v ./internal/server/dynamo
+dynamodb-memory: ## a DynamoDB gateway survives floods and a million wrong names under a limit of twice its budget, and takes the largest legal requests (needs root)
+	$(GO) test -count=1 -tags root -timeout 1h -run '^TestRoot' -v ./internal/server/dynamo
 
 ##@ Compatibility with the releases
 

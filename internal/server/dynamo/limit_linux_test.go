@@ -24,7 +24,7 @@ type process struct {
 }
 
 // startLimited starts a gateway that the kernel kills at twice its budget. It believes that it has 64 cores.
-func startLimited(t *testing.T, w *world, budget int64) process {
+func startLimited(t *testing.T, w *world, budget int64, flags ...string) process {
 	procs, remove, err := netns.LimitMemory(2 * budget)
 	if err != nil {
 		t.Fatalf("this test needs root and the memory controller of cgroups: %v", err)
@@ -33,7 +33,8 @@ func startLimited(t *testing.T, w *world, budget int64) process {
 	script := filepath.Join(t.TempDir(), "tagma")
 	w.must(os.WriteFile(script, fmt.Appendf(nil, "#!/bin/sh -e\necho $$ > %q\nexec %q \"$@\"\n", procs, testcluster.Tagma(t)), 0o700))
 	cli := testcluster.NewCLI(t, script, "GOMAXPROCS=64", "GOGC=", "GOMEMLIMIT=")
-	p := process{t, cli.DynamoDBGateway(w.cluster.Dir, "--dynamodb-keyspace", w.keyspace, "--max-memory", fmt.Sprint(budget))}
+	flags = append(flags, "--dynamodb-keyspace", w.keyspace, "--max-memory", fmt.Sprint(budget))
+	p := process{t, cli.DynamoDBGateway(w.cluster.Dir, flags...)}
 	if limited, err := os.ReadFile(procs); !slices.Contains(strings.Fields(string(limited)), fmt.Sprint(p.Process.Pid())) {
 		t.Fatalf("the limit applies to the processes %q (%v), and not to the gateway", limited, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,7 +39,8 @@ func (k AccessKey) Request(t T, url, operation, body string) *http.Request {
 
 // DynamoDB is a client of one gateway's DynamoDB API. Unlike an SDK, it never repeats a request.
 type DynamoDB struct {
-	Process *Process // the gateway
+	Process   *Process          // the gateway
+	Transport http.RoundTripper // nil is the default one
 
 	t   T
 	url string
@@ -50,15 +52,19 @@ func (c CLI) DynamoDBGateway(dir string, flags ...string) DynamoDB {
 	c.t.Helper()
 	d := DynamoDB{t: c.t}
 	check(c.t, json.Unmarshal([]byte(c.Output("client", "credentials", "--dir", dir, "-w", "json")), &d.key))
-	d.Process = c.Start(append([]string{"gateway", "--dir", dir, "--listen", "none", "--dynamodb-listen", "127.0.0.1:0"}, flags...)...)
-	address, _, _ := strings.Cut(d.Process.Stderr.Find(" at "), ";")
+	if !slices.Contains(flags, "--listen") {
+		flags = append([]string{"--listen", "none"}, flags...)
+	}
+	d.Process = c.Start(append([]string{"gateway", "--dir", dir, "--dynamodb-listen", "127.0.0.1:0"}, flags...)...)
+	_, address, _ := strings.Cut(d.Process.Stderr.Find("DynamoDB's API"), " at ")
+	address, _, _ = strings.Cut(address, ";")
 	d.url = "http://" + address
 	return d
 }
 
 // Call returns the status code and the body of the answer to an operation.
 func (d DynamoDB) Call(operation, body string) (status int, answer []byte, err error) {
-	response, err := (&http.Client{Timeout: 2 * time.Minute}).Do(d.key.Request(d.t, d.url, operation, body))
+	response, err := (&http.Client{Timeout: 2 * time.Minute, Transport: d.Transport}).Do(d.key.Request(d.t, d.url, operation, body))
 	if err != nil {
 		return 0, nil, err
 	}
