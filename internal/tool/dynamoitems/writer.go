@@ -41,7 +41,10 @@ type Writer struct {
 	store   *store.Store
 	table   *store.Table
 	budget  store.Budget
+	timeout time.Duration
 	deleted atomic.Int64
+
+	timedOut atomic.Pointer[error] // of the first batch that has; the load then ends
 }
 
 // OpenWriter returns a Writer that never reaches a later table of the same name.
@@ -54,8 +57,9 @@ func OpenWriter(ctx context.Context, to Destination) (*Writer, error) {
 	return &Writer{to: to, store: s, table: table}, nil
 }
 
-// Loader returns a loader that gives each batch of records the time timeout.
+// Loader returns a loader that gives each batch of records the time timeout, from when it has the memory to begin.
 func (w *Writer) Loader(timeout time.Duration) *records.Loader {
+	w.timeout = timeout
 	return records.NewBatchLoader(w.putAll, w.to.Rows.ShardOf, store.LoadItems, timeout)
 }
 
@@ -68,7 +72,7 @@ func (w *Writer) putAll(ctx context.Context, batch []kv.Put) []error {
 
 // write divides a batch whose items do not fit the budget.
 func (w *Writer) write(ctx context.Context, batch []kv.Put) error {
-	err := w.budget.Do(ctx, func(ctx context.Context) error { return w.writeAtOnce(ctx, batch) })
+	err := w.budget.Do(ctx, func(ctx context.Context) error { return w.writeInTime(ctx, batch) })
 	if !apierr.LacksMemory(err) || len(batch) == 1 {
 		return plain(err)
 	}
@@ -76,6 +80,20 @@ func (w *Writer) write(ctx context.Context, batch []kv.Put) error {
 		return err
 	}
 	return w.write(ctx, batch[len(batch)/2:])
+}
+
+// writeInTime gives up at once after a timeout, or batches that run alone would each wait for an outage in turn.
+func (w *Writer) writeInTime(ctx context.Context, batch []kv.Put) error {
+	if earlier := w.timedOut.Load(); earlier != nil {
+		return *earlier
+	}
+	ctx, cancel := context.WithTimeout(ctx, w.timeout)
+	defer cancel()
+	err := w.writeAtOnce(ctx, batch)
+	if err != nil && ctx.Err() != nil {
+		w.timedOut.CompareAndSwap(nil, &err)
+	}
+	return err
 }
 
 func (w *Writer) writeAtOnce(ctx context.Context, batch []kv.Put) error {

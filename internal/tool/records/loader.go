@@ -36,10 +36,11 @@ type PutAllFunc func(context.Context, []kv.Put) []error
 type Loader struct {
 	Grant GrantFunc // must be set before a Job loads keys that expire
 
-	leases      leasePool
-	putAll      PutAllFunc
-	timeout     time.Duration
-	bufferBytes int
+	leases         leasePool
+	putAll         PutAllFunc
+	putAllTimesOut bool // by itself
+	timeout        time.Duration
+	bufferBytes    int
 
 	mu       sync.Mutex
 	changed  sync.Cond
@@ -88,9 +89,12 @@ func NewTableLoader(putAll PutAllFunc, shardOf func(key []byte) int, timeout tim
 }
 
 // NewBatchLoader is NewTableLoader for a putAll that takes at most size puts. It has accordingly fewer in flight.
+// A batch may wait for others in putAll, which must therefore apply the timeout itself.
 func NewBatchLoader(putAll PutAllFunc, shardOf func(key []byte) int, size int, timeout time.Duration) *Loader {
 	putCost := tableBatchCost / size
-	return newLoader(putAll, timeout, tableBufferBytes, shardQueues{shardOf: shardOf, putCost: putCost, batchCost: size * putCost})
+	l := newLoader(putAll, timeout, tableBufferBytes, shardQueues{shardOf: shardOf, putCost: putCost, batchCost: size * putCost})
+	l.putAllTimesOut = true
+	return l
 }
 
 func newLoader(putAll PutAllFunc, timeout time.Duration, bufferBytes int, queues shardQueues) *Loader {
@@ -173,9 +177,13 @@ func (l *Loader) send() {
 func (l *Loader) try(batch []*line) {
 	ctx, cancel := context.WithTimeout(batch[0].ctx, l.timeout)
 	defer cancel()
+	putting := ctx
+	if l.putAllTimesOut {
+		putting = batch[0].ctx
+	}
 	for len(batch) > 0 {
 		if ready, ops := l.attachLeases(ctx, batch); len(ops) > 0 {
-			for i, err := range l.putAll(ctx, ops) {
+			for i, err := range l.putAll(putting, ops) {
 				ready[i].err = err
 			}
 		}

@@ -194,3 +194,17 @@ func TestTableLoadKeepsWithinItsTimeoutOnASlowLink(t *testing.T) {
 		mustFinish(t, l, 80_000)
 	})
 }
+
+// Batches of large DynamoDB items wait for each other's memory, however long the timeout is.
+func TestBatchLoaderLeavesTheTimeoutToItsWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := NewBatchLoader(func(ctx context.Context, batch []kv.Put) []error {
+			<-time.After(time.Hour)
+			return []error{ctx.Err()}
+		}, func([]byte) int { return 0 }, 1, time.Second)
+		l.Begin(t.Context(), 1, Pair{Key: []byte("k")})
+		if done, _, err := l.Wait(); done != 1 || err != nil {
+			t.Errorf("%d puts are done: %v", done, err)
+		}
+	})
+}
