@@ -204,3 +204,26 @@ func TestLargeTransactionSeesItsOwnWrites(t *testing.T) {
 		}
 	}
 }
+
+// Each value costs about 4,100 rows, although no answer has it.
+func TestComparedValuesCountTowardsTheAllowance(t *testing.T) {
+	v, key := &versioned{protocol: protocol.Newest}, numbered(0)
+	v.do(t, kv.Put{Key: key, Value: make([]byte, 1<<20)})
+	compare := []kv.Compare{{Interval: kv.Key(key), Target: kv.TargetValue, Relation: kv.Greater}}
+	for count, want := range map[int]kv.Code{19: kv.CodeOK, 20: kv.CodeTooManyRows} {
+		if code := v.do(t, kv.Txn{Compares: slices.Repeat(compare, count)}).Code; code != want {
+			t.Errorf("%d compares give %v, want %v", count, code, want)
+		}
+	}
+}
+
+func TestOrderedPageOfChangesIsShort(t *testing.T) {
+	for version, want := range map[int]int{protocol.V8: 1100, protocol.Newest: 1024} {
+		v := &versioned{protocol: version}
+		last := v.do(t, wideTxn(1100, 0)).Revision
+		page := v.do(t, kv.Changes{From: kv.Position{Revision: last}, To: last}).Reply.(kv.ChangesReply)
+		if len(page.Events) != want {
+			t.Errorf("version %d gives %d events, want %d", version, len(page.Events), want)
+		}
+	}
+}
