@@ -227,3 +227,15 @@ func TestOrderedPageOfChangesIsShort(t *testing.T) {
 		}
 	}
 }
+
+// ExecuteAll sends such a Part in place of a range that is too long.
+func TestFirstKeyBehindDeletedOnesFitsTheAllowance(t *testing.T) {
+	k := newCounting(t, 210)
+	for i := range 200 {
+		k.do(t, kv.DeleteRange{Interval: kv.Key(wideKey(i))})
+	}
+	first := kv.Range{Interval: everything, Limit: 1, KeysOnly: true, NoCount: true, Part: true}
+	if code := k.do(t, kv.Txn{Then: []kv.Op{kv.Put{Key: []byte("z")}, first}}).Code; code != kv.CodeOK {
+		t.Errorf("it gives %v", code)
+	}
+}

@@ -13,6 +13,10 @@ import (
 // holds others up, or has to be ordered for what it costs.
 const partRows = 1 << 14
 
+// firstKeyRows bounds a Part in a transaction that asks only for the first key. Clients send one in place of a
+// range that exceeds the allowance, so it must fit even if the range begins with many deleted keys.
+const firstKeyRows = 512
+
 // firstPartBytes bounds a Part at the present revision, from protocol version 2 on. Beside
 // writes such a read is often ordered, and then every replica stores its answer.
 const firstPartBytes = 256 << 10
@@ -75,7 +79,11 @@ func (s *store) visitPart(op Range, yield func(row) bool) {
 	if op.Part && s.scope != nil {
 		yield = s.endingPart(yield)
 	} else if op.Part {
-		over = max(s.left-s.limitPart(), 0)
+		rows := s.limitPart()
+		if s.hasAllowance() && !s.whole && op.Limit == 1 && op.NoCount {
+			rows = min(rows, firstKeyRows)
+		}
+		over = max(s.left-rows, 0)
 	}
 	s.left, s.rest, s.datedBefore = s.left-over, nil, op.Before
 	if op.backward() && !op.single() {
