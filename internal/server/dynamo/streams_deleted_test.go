@@ -3,15 +3,18 @@ package dynamo_test
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -108,6 +111,51 @@ func TestNoGatewayServesTheItemsOfADeletedTable(t *testing.T) {
 	})
 }
 
+func TestDeletedTableIsNotServedWhileItsSchemaIsDown(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	cluster := startTwoGroups(t)
+	var g *gateway
+	var id string // of an item in the first group
+	for id == "" {
+		if g = newWorld(t, cluster).gateway(); inSecondGroup(g.keyspace + "/tables/items/") {
+			continue
+		}
+		g.createStreamed(4, bothImages)
+		table, s := g.table(), g.schema()
+		isSecond := func(row []byte) bool { return inSecondGroup(table.Keyspaces()[table.ShardOf(row)]) }
+		for i := range 32 {
+			row, err := s.RowOfItem(attr.Map{"id": attr.String(strconv.Itoa(i))})
+			g.must(err)
+			if isSecond(schema.Row) && !isSecond(row) {
+				id = strconv.Itoa(i)
+			}
+		}
+	}
+	g.put(id, "old")
+	reader := g.world.gateway()
+	reader.get(id)
+	g.do("DeleteTable", itemsTable)
+	cluster.Stop(4, 5)
+	testcluster.Until(t, "the gateway has forgotten the table", func() bool {
+		return reader.try("GetItem", `{"TableName": "items", "Key": {"id": {"S": %q}}}`, id).Code == notFound
+	})
+}
+
+func TestOverdueDeletedTableWaitsForAGateway(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, g *gateway) {
+		g.createStreamed(1, bothImages)
+		g.do("DeleteTable", itemsTable)
+		if waiting := g.waiting(); len(waiting) != 0 {
+			t.Errorf("within the 24 hours, the waiting tables are %v", waiting)
+		}
+		g.expireDeleted()
+		if waiting := g.waiting(); len(waiting) != 1 || !strings.Contains(waiting[0].Work, "expired stream") {
+			t.Errorf("after the 24 hours, the waiting tables are %v", waiting)
+		}
+	})
+}
+
 func TestAnotherGatewayFinishesADeletionAndKeepsTheStream(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, g *gateway) {
 		old := g.createStreamed(1, bothImages)
@@ -186,4 +234,32 @@ func TestPurgeSparesARestoredTable(t *testing.T) {
 	if colour := *g.get("a")["colour"].S; colour != "first" {
 		t.Errorf("the first table has returned with the %s item", colour)
 	}
+}
+
+func TestNoWriteFollowsTheEndOfADeletedTablesStream(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, g *gateway) {
+		old := g.createStreamed(4, bothImages)
+		writer, rows := g.world.gateway(), g.table()
+		var id string // of an item outside the schema's shard, so that only a fence stops its writes
+		for i, s := 0, g.schema(); id == ""; i++ {
+			row, err := s.RowOfItem(attr.Map{"id": attr.String(strconv.Itoa(i))})
+			g.must(err)
+			if rows.ShardOf(row) != rows.ShardOf(schema.Row) {
+				id = strconv.Itoa(i)
+			}
+		}
+		writer.put(id, "red")
+		ended := make(chan answer)
+		go func() { ended <- g.do("DeleteTable", itemsTable) }()
+		testcluster.Until(g, "the stream has ended", func() bool {
+			pair, _, err := rows.Get(t.Context(), schema.Row)
+			g.must(err)
+			s, err := schema.Decode(pair.Value)
+			g.must(err)
+			return !s.RecordsWrites()
+		})
+		writer.expect(notFound, "PutItem", `{"TableName": "items", "Item": {"id": {"S": %q}}}`, id)
+		<-ended
+		g.expectRecords(old.readAll(1000), "INSERT "+id+" >red")
+	})
 }

@@ -2,9 +2,11 @@ package store
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 )
 
@@ -16,7 +18,7 @@ import (
 // The term is short only if the schema has a stream. The deletion waits for the longer one while the first stream is
 // younger than that. In the last tick of a term, a request has the schema read in the background, so steady traffic
 // never waits. If the schema's shard does not answer, requests go on with the cached schema, because their own shards
-// may be up.
+// may be up. But the table's name is looked up meanwhile, and if the table has lost that, the schema is forgotten.
 
 const (
 	streamTermTicks = 2
@@ -95,8 +97,20 @@ func (s *Store) startRecheck(h *handle) *recheck {
 		defer close(r.done)
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
+		slow := time.AfterFunc(recheckPatience/4, func() { s.forgetIfNameless(ctx, h) })
 		_, err := s.reload(ctx, h) // it updates the cache
 		r.failed = err != nil
+		if slow.Stop() && r.failed {
+			s.forgetIfNameless(ctx, h)
+		}
 	}()
 	return r
+}
+
+// forgetIfNameless drops a table from the cache if its name is free or belongs to another table.
+func (s *Store) forgetIfNameless(ctx context.Context, h *handle) {
+	named, err := s.client.Table(ctx, h.stored)
+	if errors.Is(err, client.ErrNoTable) || err == nil && named.ID() != h.rows.ID() {
+		s.forget(h.stored, client.ErrNoTable)
+	}
 }
