@@ -249,6 +249,14 @@ func TestNoWriteFollowsTheEndOfADeletedTablesStream(t *testing.T) {
 			}
 		}
 		writer.put(id, "red")
+		fences := func() int {
+			found, _, err := rows.Range(t.Context(), kv.Range{Interval: schema.Fences})
+			g.must(err)
+			return len(found.KVs)
+		}
+		if fences() == 0 {
+			t.Fatal("the write has set no fence")
+		}
 		ended := make(chan answer)
 		go func() { ended <- g.do("DeleteTable", itemsTable) }()
 		testcluster.Until(g, "the stream has ended", func() bool {
@@ -258,6 +266,9 @@ func TestNoWriteFollowsTheEndOfADeletedTablesStream(t *testing.T) {
 			g.must(err)
 			return !s.RecordsWrites()
 		})
+		if left := fences(); left > 0 {
+			t.Errorf("%d fences would still admit a delayed write", left)
+		}
 		writer.expect(notFound, "PutItem", `{"TableName": "items", "Item": {"id": {"S": %q}}}`, id)
 		<-ended
 		g.expectRecords(old.readAll(1000), "INSERT "+id+" >red")
