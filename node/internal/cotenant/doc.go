@@ -9,8 +9,9 @@
 //
 // The lock belongs to the open file, so Linux lists it in every PID namespace, and drops it when its node dies.
 //
-// No message has a part in this, so a node on another file system cannot change the count. Whoever can take
-// such a lock can write to the file system, and so could fill it as well.
+// No message has a part in this, so a node on another file system cannot change the count. But any local user
+// who can write a file on this one can add such locks, even within a disk quota. That shrinks the room that the
+// nodes report to the planner. A node rejects writes only by the real free space.
 //
 // It does not see file systems that draw on one pool, such as thin volumes, or other hosts that mount the same one.
 package cotenant
