@@ -31,7 +31,8 @@ func (c *Client) ExecuteAll(ctx context.Context, op kv.Op, received func(bytes i
 		result, err = c.Execute(c.soon(ctx), withoutPrev(op))
 	}
 	txn, isTxn := op.(kv.Txn)
-	if x.shortened = isTxn && errors.Is(err, kv.CodeTooManyRows); x.shortened { // nothing was done either
+	del, _ := op.(kv.DeleteRange)
+	if x.shortened = (isTxn || del.PrevKV) && errors.Is(err, kv.CodeTooManyRows); x.shortened { // nothing was done either
 		x.stripped = true
 		result, err = c.Execute(c.soon(ctx), withShortRanges(withoutPrev(op)))
 	}

@@ -128,7 +128,7 @@ package client
 //   - Opening a client, and its errors: client.go, directory.go, aliases.go, error.go, grants.go, outcome.go, effect.go, backoff.go. Package
 //     internal/conn routes and sends the requests.
 //   - What the cluster supports: limits.go, versions.go.
-//   - Keys and ranges: kv.go, complete.go, pages.go, keyorder.go, lightreads.go, stale.go, tombstones.go, space.go.
+//   - Keys and ranges: kv.go, complete.go, longrange.go, pages.go, keyorder.go, lightreads.go, stale.go, tombstones.go, space.go.
 //     keyhistory.go reads the versions of one key.
 //     streamguard.go keeps compactions from trimming a stream, and permanent.go asks whether history may be erased.
 //   - Leases, locks and time: lease.go, lock.go, clock.go, times.go, moment.go.

@@ -66,7 +66,8 @@ func isLong(op kv.Range) bool { return len(op.End) > 0 && !op.Part }
 func withShortRanges(op kv.Op) kv.Op {
 	return rewrite(op, func(op kv.Op) kv.Op {
 		if r, ok := op.(kv.Range); ok && isLong(r) {
-			return kv.Range{Interval: r.Interval, Revision: r.Revision, Before: r.Before, Limit: 1, KeysOnly: true, NoCount: true, Part: true}
+			return kv.Range{Interval: r.Interval, Revision: r.Revision, Before: r.Before,
+				Limit: 1, KeysOnly: true, NoCount: true, Part: true}
 		}
 		return op
 	})

@@ -113,3 +113,24 @@ func TestPageOfATableBeyondTheAllowanceIsReadInParts(t *testing.T) {
 		t.Errorf("the pages have %d keys", read)
 	}
 }
+
+// Few pairs fit an answer, but many deleted keys lie between them.
+func TestExecuteAllReadsPreviousPairsBeyondTheAllowanceAfterwards(t *testing.T) {
+	const deleted = 560
+	c := withLongKeys(t, protocol.Newest)
+	for i := range longKeys {
+		if i%5 > 0 {
+			if _, _, err := c.Delete(t.Context(), kv.DeleteRange{Interval: kv.Key(longKey(i))}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	op := kv.DeleteRange{Interval: longRange, PrevKV: true}
+	if _, err := c.Execute(t.Context(), op); !errors.Is(err, kv.CodeTooManyRows) {
+		t.Fatalf("Execute gives %v", err)
+	}
+	reply, _, err := replyOf[kv.DeleteReply](c.ExecuteAll(t.Context(), op, nil))
+	if err != nil || reply.Deleted != longKeys-deleted || len(reply.Prev) != longKeys-deleted {
+		t.Errorf("it deletes %d keys and returns %d: %v", reply.Deleted, len(reply.Prev), err)
+	}
+}

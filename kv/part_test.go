@@ -123,3 +123,26 @@ func FuzzPartEncodings(f *testing.F) {
 		})
 	})
 }
+
+// A commit cannot be refused, so a part pays in advance for the versions that it will read.
+func TestPartPaysForTheKeysThatItOverwrites(t *testing.T) {
+	const now, each = 1000, 1000
+	var part kv.Txn
+	for i := range each {
+		part.Compares = append(part.Compares, kv.Absent(numbered(2*each+i)))
+		part.Then, part.Else = append(part.Then, kv.Put{Key: numbered(i)}), append(part.Else, kv.Put{Key: numbered(each + i)})
+	}
+	for stored, want := range map[int]kv.Code{each: kv.CodeOK, 2 * each: kv.CodeTooManyRows} {
+		r := ledgerRows{newMendRows(), twophase.Open(twophase.Env{Rows: newMendRows(), Keyspace: "a", Time: now, Present: now,
+			Counts: new(twophase.Counts), Send: func(twophase.Notice) {}})}
+		for i := range stored {
+			r.do(kv.Put{Key: numbered(i)}, now)
+		}
+		m := twophase.Manifest{Deadline: now + twophase.Window, Parts: []twophase.Member{{Keyspace: "a", Digest: sha256.Sum256(part.Encode())}, {Keyspace: "b"}}}
+		call := mendCall(kv.Prepare{Manifest: m.Encode(), Part: part}, now)
+		call.Limits.TxnOps = each
+		if got, err := kv.DecodeResult(kv.Machine{}.Execute(r, call)); err != nil || got.Code != want {
+			t.Errorf("with %d keys stored, it gives %v, %v; want %v", stored, got.Code, err, want)
+		}
+	}
+}
