@@ -31,8 +31,8 @@ const (
 	rowsPerEntry = 80
 )
 
-// orderedEvents bounds a page of changes that a replica reads on its loop. Each event takes up to two lookups.
-const orderedEvents = 1024
+// orderedItems bounds a page that a replica reads on its loop, if each event or key in it takes lookups.
+const orderedItems = 1024
 
 // rows is the allowance of an operation, from protocol version 9 on.
 func (l Limits) rows() int { return max(opRows, rowsPerEntry*l.TxnOps) }
@@ -64,6 +64,9 @@ func (s *store) spend(rows int) {
 		s.left -= rows
 	}
 }
+
+// exhausted reports whether the operation will be refused, so that further scans may as well find nothing.
+func (s *store) exhausted() bool { return s.left < 0 && s.hasAllowance() }
 
 // loading runs a scan that reads the values of its rows.
 func (s *store) loading(scan func()) {

@@ -239,3 +239,35 @@ func TestFirstKeyBehindDeletedOnesFitsTheAllowance(t *testing.T) {
 		t.Errorf("it gives %v", code)
 	}
 }
+
+func TestKeysOfALeaseComeInShortPagesBesideAPendingDelete(t *testing.T) {
+	const keys, deleted = 4000, 2500
+	v := &versioned{protocol: protocol.Newest}
+	v.do(t, kv.Grant{ID: 1, TTL: 100})
+	for i := range keys {
+		v.do(t, kv.Put{Key: numbered(i), Lease: 1})
+	}
+	v.do(t, kv.DeleteRange{Interval: kv.Interval{Key: numbered(0), End: numbered(deleted)}})
+	if code := v.do(t, kv.TimeToLive{ID: 1, Keys: true}).Code; code != kv.CodeAnswerTooLarge {
+		t.Errorf("TimeToLive gives %v", code)
+	}
+	found, pages := 0, 0
+	for op := (kv.LeaseKeys{ID: 1}); pages == 0 || len(op.From) > 0; pages++ {
+		page := v.do(t, op).Reply.(kv.RangeReply)
+		found, op.From = found+len(page.KVs), page.Rest
+	}
+	if found != keys-deleted || pages != 2 {
+		t.Errorf("%d pages have %d keys", pages, found)
+	}
+}
+
+func TestRefusedTransactionScansNoFurther(t *testing.T) {
+	k := newCounting(t, 700)
+	for _, op := range []kv.Op{kv.Range{Interval: everything, CountOnly: true}, kv.Range{Interval: everything, Descending: true, NoCount: true}} {
+		k.scanned = 0
+		reads := append([]kv.Op{kv.Range{Interval: everything, CountOnly: true}}, slices.Repeat([]kv.Op{op}, kv.MaxTxnOps-1)...)
+		if code := k.do(t, kv.Txn{Then: reads}).Code; code != kv.CodeTooManyRows || k.scanned > 640 {
+			t.Errorf("it gives %v after %d rows", code, k.scanned)
+		}
+	}
+}

@@ -70,7 +70,7 @@ func (s *store) changesUpTo(op Changes, keys Interval, most int, taken func(Posi
 	}
 	if protocol.Has(s.protocol, protocol.PagedReads) {
 		if most = min(most, pageItems); s.hasAllowance() {
-			most = min(most, orderedEvents)
+			most = min(most, orderedItems)
 		}
 		op.PrevKV = op.PrevKV || op.From.Sub&continuesPrev != 0
 		op.From.Sub &^= continuesPrev

@@ -345,7 +345,7 @@ func (s *store) apply(ops []Op, replies []Reply) Code {
 	for _, op := range ops {
 		s.payForWrite(op, true)
 	}
-	if code := s.check(ops); code == CodeKeyNotFound && s.left < 0 && s.hasAllowance() { // it did not look
+	if code := s.check(ops); code == CodeKeyNotFound && s.exhausted() { // it did not look
 		return CodeTooManyRows
 	} else if code != CodeOK {
 		return code

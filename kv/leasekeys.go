@@ -24,6 +24,9 @@ func (op LeaseKeys) encode(w *wire.Writer) {
 
 // leaseKeys passes the keys of a lease up to a weight.
 func (s *store) leaseKeys(op LeaseKeys, weight int) (reply RangeReply) {
+	if s.hasAllowance() && len(s.pending()) > 0 { // each key then takes a lookup
+		weight = min(weight, orderedItems)
+	}
 	s.eachHeld(op.ID, op.From, func(key []byte) bool {
 		if weight -= int(weigh(len(key))); weight < 0 {
 			reply.Rest = bytes.Clone(key)

@@ -188,7 +188,7 @@ func (s *store) heldIn(keys Interval, l lease) (count uint32) {
 		}
 		return count == 0
 	})
-	if s.left < 0 && s.hasAllowance() {
+	if s.exhausted() {
 		count = l.weight
 	}
 	s.left = left

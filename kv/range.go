@@ -86,7 +86,7 @@ func (s *store) visitPart(op Range, yield func(row) bool) {
 		over = max(s.left-rows, 0)
 	}
 	s.left, s.rest, s.datedBefore = s.left-over, nil, op.Before
-	if op.backward() && !op.single() {
+	if op.backward() && !op.single() && !s.exhausted() {
 		lo, hi := op.bounds()
 		s.visitBack(lo, hi, revision, s.pending().affecting(op.Interval, revision), yield)
 	} else {

@@ -207,6 +207,9 @@ func (s *store) visit(i Interval, revision int64, yield func(row) bool) {
 
 // visitStored is visit that knows only of the given pending deletes.
 func (s *store) visitStored(i Interval, revision int64, pending pendingDeletes, yield func(row) bool) {
+	if s.exhausted() {
+		return
+	}
 	lo, hi := i.bounds()
 	var pass struct { // one allocation
 		cut  cutoff
