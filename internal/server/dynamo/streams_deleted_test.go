@@ -1,10 +1,12 @@
 package dynamo_test
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -111,35 +113,75 @@ func TestNoGatewayServesTheItemsOfADeletedTable(t *testing.T) {
 	})
 }
 
-func TestDeletedTableIsNotServedWhileItsSchemaIsDown(t *testing.T) {
-	testenv.FullTier(t)
-	t.Parallel()
-	cluster := startTwoGroups(t)
-	var g *gateway
-	var id string // of an item in the first group
-	for id == "" {
-		if g = newWorld(t, cluster).gateway(); inSecondGroup(g.keyspace + "/tables/items/") {
+// itemReads has a request of each kind that can return an item. The verb is for its ID.
+var itemReads = map[string]string{
+	"GetItem":          `{"TableName": "items", "Key": {"id": {"S": %q}}}`,
+	"BatchGetItem":     `{"RequestItems": {"items": {"Keys": [{"id": {"S": %q}}]}}}`,
+	"TransactGetItems": `{"TransactItems": [{"Get": {"TableName": "items", "Key": {"id": {"S": %q}}}}]}`,
+	"Query": `{"TableName": "items", "KeyConditionExpression": "id = :id",
+		"ExpressionAttributeValues": {":id": {"S": %q}}}`,
+	"DeleteItem": `{"TableName": "items", "Key": {"id": {"S": %q}}, "ConditionExpression": "attribute_not_exists(id)",
+		"ReturnValuesOnConditionCheckFailure": "ALL_OLD"}`,
+}
+
+// itemReader is a gateway that has read a crimson item.
+type itemReader struct {
+	*gateway
+	id string
+}
+
+// readApartFromSchema makes a table whose schema is in the second group, and reads an item that is in the first.
+func readApartFromSchema(t *testing.T, cluster *testcluster.Cluster, homeInSecond bool) itemReader {
+	for {
+		g := newWorld(t, cluster).gateway()
+		if inSecondGroup(g.keyspace+"/tables/items/") != homeInSecond {
 			continue
 		}
 		g.createStreamed(4, bothImages)
 		table, s := g.table(), g.schema()
 		isSecond := func(row []byte) bool { return inSecondGroup(table.Keyspaces()[table.ShardOf(row)]) }
 		for i := range 32 {
-			row, err := s.RowOfItem(attr.Map{"id": attr.String(strconv.Itoa(i))})
+			id := strconv.Itoa(i)
+			row, err := s.RowOfItem(attr.Map{"id": attr.String(id)})
 			g.must(err)
 			if isSecond(schema.Row) && !isSecond(row) {
-				id = strconv.Itoa(i)
+				g.put(id, "crimson")
+				impatient := cluster.Options
+				impatient.Timeout = 3 * time.Second
+				reader := itemReader{g.world.gatewayFor(impatient), id}
+				reader.get(id)
+				return reader
 			}
 		}
 	}
-	g.put(id, "old")
-	reader := g.world.gateway()
-	reader.get(id)
-	g.do("DeleteTable", itemsTable)
+}
+
+func TestDeletedTableIsNotServedWhileItsSchemaIsDown(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	cluster := startTwoGroups(t)
+	live := readApartFromSchema(t, cluster, false)
+	homeUp, homeDown := readApartFromSchema(t, cluster, false), readApartFromSchema(t, cluster, true)
+	for _, r := range []itemReader{homeUp, homeDown} {
+		r.world.gateway().do("DeleteTable", itemsTable)
+	}
 	cluster.Stop(4, 5)
-	testcluster.Until(t, "the gateway has forgotten the table", func() bool {
-		return reader.try("GetItem", `{"TableName": "items", "Key": {"id": {"S": %q}}}`, id).Code == notFound
-	})
+	var all sync.WaitGroup
+	for operation, format := range itemReads {
+		all.Go(func() {
+			if a := live.try(operation, format, live.id); !strings.Contains(string(a.Raw), "crimson") {
+				t.Errorf("%s of the live table gives %s", operation, a.Raw)
+			}
+			homeUp.expect(notFound, operation, format, homeUp.id)
+			for range 2 { // the second follows a recheck that has failed
+				a := homeDown.send(homeDown.request(operation, fmt.Sprintf(format, homeDown.id), time.Now()))
+				if strings.Contains(string(a.Raw), "crimson") {
+					t.Errorf("%s of the deleted table gives %s", operation, a.Raw)
+				}
+			}
+		})
+	}
+	all.Wait()
 }
 
 func TestOverdueDeletedTableWaitsForAGateway(t *testing.T) {

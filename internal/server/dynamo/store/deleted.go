@@ -20,7 +20,7 @@ import (
 // a stream keeps the shards, and copies nothing. After the schema has its mark, any gateway takes these steps:
 //
 //  1. It clears the fences, which stops all writers, and stores the end of the stream.
-//  2. It waits until no gateway reads items with an unmarked schema (recheck.go).
+//  2. It marks each shard, and waits until no gateway reads items with an unmarked schema (recheck.go).
 //  3. It unlinks the Tagma table, which frees its name. Consumers find it among the unlinked tables of that name.
 //  4. When the last stream has been disabled for StreamRetention, a round of Maintain purges the shards.
 //
@@ -48,6 +48,9 @@ func (s *Store) unlink(ctx context.Context, t *Table) error {
 	}
 	if !ended.Deleting || !hasRecords(ended) { // it was restored or recovered; the next attempt sees what is left
 		return ErrConflict
+	}
+	if err := t.rows.ControlPlane().HoldHistory(ctx, deletedPeriod); err != nil {
+		return err
 	}
 	if !async.Sleep(ctx, s.untilRechecked(ended)) {
 		return ctx.Err()

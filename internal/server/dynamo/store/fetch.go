@@ -85,6 +85,14 @@ func fetchEach(ctx context.Context, refs []Ref, maxAge time.Duration, yield func
 	return done == len(refs), nil
 }
 
+// read reads the row as one of so many concurrent calls.
+func (r Ref) read(ctx context.Context, calls int, maxAge time.Duration) (_ kv.KV, at int64, _ error) {
+	if err := r.Table.checkNotDeleted(ctx, r.Row, maxAge); err != nil {
+		return kv.KV{}, 0, err
+	}
+	return r.Table.rowsFor(calls).ControlPlane().GetSince(ctx, r.Row, maxAge)
+}
+
 // readWave reads rows concurrently, and fails only if there is no memory to begin. They may be far longer than expected,
 // so it grows held as they arrive, and abandons the other reads once that is refused.
 func readWave(ctx context.Context, refs []Ref, maxAge time.Duration, held *memory.Hold) ([]fetched, error) {
@@ -100,7 +108,7 @@ func readWave(ctx context.Context, refs []Ref, maxAge time.Duration, held *memor
 	var arrived int
 	var refusal error
 	_ = async.Each(len(refs), len(refs), func(i int) error { // each row has its own error
-		pair, at, err := refs[i].Table.rowsFor(len(refs)).ControlPlane().GetSince(ctx, refs[i].Row, maxAge)
+		pair, at, err := refs[i].read(ctx, len(refs), maxAge)
 		mu.Lock()
 		defer mu.Unlock()
 		if err == nil {

@@ -19,6 +19,9 @@ type Ref struct {
 
 // Get reads an item, or returns nil if there is none. Its memory stays reserved until the request ends.
 func (s *Store) Get(ctx context.Context, r Ref, consistent bool) (attr.Map, error) {
+	if err := r.Table.checkNotDeleted(ctx, r.Row, s.maxAge(consistent)); err != nil {
+		return nil, err
+	}
 	reply := memory.NewHold(ctx)
 	defer reply.Release()
 	leave, err := awaitRoom(ctx, &reply, r.Table.sizes.expected)

@@ -73,6 +73,9 @@ func (s *Store) ReadPage(ctx context.Context, r Range, yield func(attr.Map) erro
 	if r.View.Index != nil && r.Rows.Empty() {
 		return Page{}, s.checkIndex(ctx, r.Table, r.View.Index)
 	}
+	if err := r.Table.checkNotDeleted(ctx, r.Rows.Key, s.maxAge(r.Consistent)); err != nil {
+		return Page{}, err
+	}
 	if r.View.Index != nil && !r.Table.Schema.IndexesVerified() {
 		s.refreshSurvey(r.Table) // so that it shares the round trips of the read
 	}

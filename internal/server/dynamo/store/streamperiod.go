@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -15,7 +16,7 @@ func (s *Store) restorePeriod(ctx context.Context, t *Table) error {
 		return nil
 	}
 	if t.periodChecked.Load() {
-		if period, err := t.streamPeriod(ctx); err != nil || !isShortened(period) {
+		if period, err := t.streamPeriod(ctx, schema.Row); err != nil || !isShortened(period) {
 			return err
 		}
 		t.periodChecked.Store(false)
@@ -36,9 +37,9 @@ func (s *Store) restorePeriod(ctx context.Context, t *Table) error {
 
 func isShortened(period time.Duration) bool { return period != 0 && period < StreamRetention }
 
-// streamPeriod returns the one that the schema's shard has stored.
-func (t *Table) streamPeriod(ctx context.Context) (time.Duration, error) {
-	route, err := t.rows.Route(schemaKey)
+// streamPeriod returns the one that the shard of a row has stored.
+func (t *Table) streamPeriod(ctx context.Context, row []byte) (time.Duration, error) {
+	route, err := t.rows.Route(kv.Key(row))
 	if err != nil {
 		return 0, err
 	}

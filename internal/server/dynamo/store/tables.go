@@ -25,6 +25,7 @@ type Table struct {
 	firstSeen time.Time // when this Store first read this version of the schema
 	asked     time.Time // when the read of the schema began
 	fanOut    int       // see FanOut
+	lapse     *lapse    // may be nil; see inTerm
 	*handle
 }
 

@@ -115,6 +115,9 @@ func (t *tokenRow) txn(writes bool) kv.Txn {
 func (s *Store) TransactGet(ctx context.Context, refs []Ref, yield func(i int, item attr.Map) error) error {
 	parts := make([]client.Part, len(refs))
 	for i, r := range refs {
+		if err := r.Table.checkNotDeleted(ctx, r.Row, 0); err != nil {
+			return err
+		}
 		parts[i] = r.Table.rows.Part(kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key(r.Row)}}})
 	}
 	rows, decoded := memory.NewHold(ctx), memory.NewHold(ctx)
