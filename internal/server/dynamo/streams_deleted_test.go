@@ -316,3 +316,52 @@ func TestNoWriteFollowsTheEndOfADeletedTablesStream(t *testing.T) {
 		g.expectRecords(old.readAll(1000), "INSERT "+id+" >red")
 	})
 }
+
+// The gateway has cleared the fences of an earlier table, and then finds the next one of that name marked.
+func TestLateDeletionStopsTheWritersOfTheNextTable(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, g *gateway) {
+		g.create(1, false)
+		deletion, deleted := g.breakAt(1, store.BeforeDrop), make(chan answer)
+		go func() { deleted <- g.do("DeleteTable", itemsTable) }()
+		deletion.await()
+
+		writer := g.world.gateway()
+		writer.defineStreamed("items", bothImages)
+		next := writer.latestStream()
+		writer.put("a", "red")
+		write, refused := writer.breakAt(1, store.BeforeCommit), make(chan answer)
+		go func() {
+			refused <- writer.expect(notFound, "PutItem", `{"TableName": "items", "Item": {"id": {"S": "a"}}}`)
+		}()
+		write.await()
+
+		marked := g.schema() // as by a gateway that fails right after the mark
+		marked.Deleting = true
+		marked.RenewVersion()
+		_, _, err := g.table().Put(t.Context(), kv.Put{Key: schema.Row, Value: marked.Encode()})
+		g.must(err)
+		deletion.resume()
+		<-deleted
+		write.resume()
+		<-refused
+		g.expectRecords(next.readAll(1000), "INSERT a >red")
+	})
+}
+
+// The restore of a group can bring back the schema from before the deletion, while the name stays free.
+func TestDeletedTableWithARestoredSchemaHasNoStream(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, g *gateway) {
+		old := g.createStreamed(1, bothImages)
+		rows, saved := g.table(), g.schema().Encode()
+		g.do("DeleteTable", itemsTable)
+		if listed := g.listStreams(""); !slices.Equal(listed, []string{old.arn}) {
+			t.Fatalf("after the deletion, the streams are %q", listed)
+		}
+		_, _, err := rows.Put(t.Context(), kv.Put{Key: schema.Row, Value: saved})
+		g.must(err)
+		if listed := g.listStreams(""); len(listed) > 0 {
+			t.Errorf("after the restore, the streams are %q", listed)
+		}
+		old.askStreams(notFound, "DescribeStream", `{"StreamArn": %q}`, old.arn)
+	})
+}
