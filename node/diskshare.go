@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/async"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/node/internal/cotenant"
 )
 
@@ -18,13 +19,22 @@ type diskShare struct {
 	others atomic.Int64
 }
 
-// of returns this node's part of some free bytes.
-func (s *diskShare) of(bytes int64) int64 { return bytes / (1 + s.others.Load()) }
+// of returns this node's part of some free bytes. Any local user can add to the count, so there are no
+// more parts than the cluster has nodes.
+func (s *diskShare) of(bytes int64, nodes []*directory.Node) int64 {
+	wanted, parts := 1+s.others.Load(), int64(0)
+	for i := 0; i < len(nodes) && parts < wanted; i++ {
+		if nodes[i] != nil && nodes[i].State != directory.Removed {
+			parts++
+		}
+	}
+	return bytes / max(parts, 1)
+}
 
 // room is multihost.Options.Room.
 func (n *Node) room() (bytes int64, known bool) {
 	bytes, known = n.disk.reserve.Left()
-	return n.disk.share.of(bytes), known
+	return n.disk.share.of(bytes, n.folder.Directory.Nodes), known
 }
 
 // shareDisk keeps the count of the other nodes. A node that cannot count them takes itself to be alone.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/storage"
+	"github.com/tagma-db/tagma/node/internal/cotenant"
 )
 
 func TestNodesDivideTheFileSystemThatTheyShare(t *testing.T) {
@@ -34,4 +35,16 @@ func TestNodesDivideTheFileSystemThatTheyShare(t *testing.T) {
 	awaitShare(c.nodes[0], 2)
 	awaitShare(c.nodes[3], 1)
 	awaitShare(other.nodes[0], 1)
+
+	const forged = 10 // marks of a local user, which count only up to the cluster's size
+	usage, err := storage.Disk().GetDiskUsage(c.dirs[0])
+	c.check(err)
+	id := c.genesis.ID()
+	for range forged {
+		mark, err := cotenant.Join(c.dirs[0], id[:], usage.TotalBytes)
+		c.check(err)
+		t.Cleanup(mark.Leave)
+	}
+	pollUntil(t, "the node sees the marks", func() bool { return c.nodes[0].disk.share.others.Load() > forged })
+	awaitShare(c.nodes[0], 4)
 }

@@ -10,8 +10,7 @@
 // The lock belongs to the open file, so Linux lists it in every PID namespace, and drops it when its node dies.
 //
 // No message has a part in this, so a node on another file system cannot change the count. But any local user
-// who can write a file on this one can add such locks, even within a disk quota. That shrinks the room that the
-// nodes report to the planner. A node rejects writes only by the real free space.
+// who can write a file on this one can add such locks, even within a disk quota, so the caller must cap the count.
 //
 // It does not see file systems that draw on one pool, such as thin volumes, or other hosts that mount the same one.
 package cotenant
