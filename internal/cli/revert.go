@@ -47,7 +47,8 @@ finish that plan, or give --cancel, which keeps what it has written.
 An age such as 10m continues a plan only within an hour; later, give the plan's time.
 
 If a quota or full disks refuse a put, revert makes its deletes first, and then stops.
-Compact the history to free their space, and repeat the command. The deletes of
+Run the compactions that it prints to free their space, and repeat the command. The plan
+then has the only copy of the old values, and --cancel deletes it. The deletes of
 transactions wait while a put of a transaction remains, unless you give --partial.
 
 Revert lists the keys that it leaves as they are, and then exits with code 4:
@@ -241,7 +242,7 @@ func (r *reverter) checkRepetition(planned, asked revert.Span) error {
 		r.notice("continuing the unfinished revert to %s, from the plan %s", at, r.plan)
 		return nil
 	}
-	return advice.Refuse("see what remains with `"+r.command(planned)+"`, or give it up with `"+r.cancelCommand()+"`", //quoted: by those methods
+	return advice.Refuse("see what remains with `"+r.command(planned)+"`, or "+r.giveUp(), //quoted: by those methods
 		"a revert of %s to %s is unfinished", r.scope, at)
 }
 
@@ -297,7 +298,8 @@ func (r *reverter) explainStop(err error, p *revert.Plan, resumed bool) error {
 	case errors.Is(err, revert.ErrForeignPlan):
 		next = "give it up with `" + r.cancelCommand() + "`"
 	case r.yes:
-		finish := "finish the revert with `" + r.command(p.Span(), "--yes") + "`, or give it up with `" + r.cancelCommand() + "`" //quoted: by those methods
+		finish := "finish the revert with `" + r.command(p.Span(), "--yes") + "`" //quoted: by that method
+		finish += ", or " + r.giveUp()
 		if next != "" {
 			finish = next + "; then " + finish
 		}
@@ -325,6 +327,12 @@ func (r *reverter) command(span revert.Span, more ...string) string {
 		given = append(given, "--recreate")
 	}
 	return "tagma revert " + shell.Line(slices.Concat(words, given, more)...)
+}
+
+// giveUp offers to cancel a plan that could still be finished.
+func (r *reverter) giveUp() string {
+	const loss = "which loses the remaining old values for good if the history has been compacted"
+	return "give it up with `" + r.cancelCommand() + "`, " + loss //quoted: by that method
 }
 
 func (r *reverter) cancelCommand() string {

@@ -17,6 +17,7 @@ func (r *reverter) explainConflict(conflict *revert.ConflictError, p *revert.Pla
 		return errors.Join(refusal, p.Remove())
 	}
 	again := "run `" + r.cancelCommand() + "` and then `" + r.command(p.Span(), "--yes") + "`" //quoted: by those methods
-	return advice.Wrap(conflict, "stop the writers, and "+again+", which also undoes their writes; "+partial,
+	again += ", which also undoes their writes, but loses the old values if the history has been compacted"
+	return advice.Wrap(conflict, "stop the writers, and "+again+"; "+partial,
 		"the revert is unfinished, because %s was written after its plan, and a transaction may be undone in part", key)
 }

@@ -20,13 +20,14 @@ func (w *world) setQuota(value string, want error) {
 	testcluster.Until(w, "the quota applies", func() bool { return errors.Is(w.tryWrite("probe", "1"), want) })
 }
 
-func (w *world) runWithoutSpace(p *Plan, o Options, deleted, withheld int64) {
+func (w *world) runWithoutSpace(p *Plan, o Options, deleted, withheld int64) *SpaceError {
 	w.Helper()
 	_, err := w.tryRun(w.target(), p, o)
 	full, ok := errors.AsType[*SpaceError](err)
 	if !ok || !errors.Is(err, client.ErrQuota) || full.Deleted != deleted || full.Withheld != withheld {
 		w.Fatalf("the run gives %#v (%[1]v), want a SpaceError with %d deleted and %d withheld", err, deleted, withheld)
 	}
+	return full
 }
 
 func TestDeletesGoFirstAndTheCompactionLeavesNothingUnproven(t *testing.T) {
@@ -35,7 +36,7 @@ func TestDeletesGoFirstAndTheCompactionLeavesNothingUnproven(t *testing.T) {
 		t.Run(string(k), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, startCluster(t, 1, nil), k)
-			w.write(values{"deleted": "good", "theirs": "good", "changed": "good", "probe": "1"})
+			w.write(values{"deleted": "good", "theirs": "good", "changed": "good", "other": "1", "probe": "1"})
 			at := w.mark()
 			w.write(values{"deleted": "", "theirs": "", "changed": "bad"})
 			w.write(numbered(20, "junk"))
@@ -44,11 +45,14 @@ func TestDeletesGoFirstAndTheCompactionLeavesNothingUnproven(t *testing.T) {
 			w.write(values{"theirs": "new"})
 			w.write(values{"theirs": ""})
 			w.setQuota("1", client.ErrQuota)
-			w.runWithoutSpace(p, w.besideWriters(), 20, 0)
-			w.expect(values{"changed": "bad", "probe": "1"})
+			full := w.runWithoutSpace(p, w.besideWriters(), 20, 0)
+			w.expect(values{"changed": "bad", "other": "1", "probe": "1"})
 			p.Close()
 
-			w.compactAll()
+			w.write(values{"other": ""}) // the quota allows no put
+			for _, x := range full.Compactions {
+				w.must(w.client.Keyspace(x.Keyspace).Compact(t.Context(), x.Revision))
+			}
 			w.setQuota("0", nil)
 			p, err = Find(w.path, w.scope)
 			w.must(err)
@@ -62,35 +66,41 @@ func TestDeletesGoFirstAndTheCompactionLeavesNothingUnproven(t *testing.T) {
 	}
 }
 
-// compactAll does what `tagma compaction --current` does.
-func (w *world) compactAll() {
-	if w.table != nil {
-		w.compact()
-		return
-	}
-	_, err := w.client.ControlPlane().CompactAll(w.Context())
-	w.must(err)
-}
-
 func TestPrintedCommandsUndoAFloodAtTheQuota(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
-	c := newWorld(t, startCluster(t, 1, nil), aKeyspace).command(testcluster.Tagma(t))
-	c.write(values{"config": "good", "probe": "1"})
+	binary := testcluster.Tagma(t)
+	for _, k := range []kind{aKeyspace, aTable} {
+		t.Run(string(k), func(t *testing.T) {
+			t.Parallel()
+			undoFlood(newWorld(t, startCluster(t, 1, nil), k).command(binary))
+		})
+	}
+}
+
+// undoFlood lets somebody write to the shard of a missing key between the revert's stop and the compaction.
+func undoFlood(c command) {
+	c.write(values{"app/config": "good", "app/other": "1", "probe": "1"})
 	at := c.mark()
-	c.write(values{"config": ""})
-	c.flood(200, strings.Repeat("x", 1000))
-	p, err := c.target().Plan(t.Context(), c.path, Span{At: at}, func(int64) {})
+	c.write(values{"app/config": ""})
+	c.flood(200, strings.Repeat("x", 2000))
+	p, err := c.target().Plan(c.Context(), c.path, Span{At: at}, func(int64) {})
 	c.must(err)
 	p.Close()
 	c.setQuota("64KiB", client.ErrQuota)
 	out := c.expectExit(3, "deleted to make space: 200", "revert --yes --at "+at.Format(time.RFC3339))
-	for _, step := range []string{"free the space with", "finish the revert with"} {
-		_, next, _ := strings.Cut(out, step+" `tagma ")
+	c.write(values{"app/other": ""}) // the quota allows no put
+
+	_, steps, _ := strings.Cut(out, "free the space with")
+	steps, cancel, _ := strings.Cut(steps, "give it up with")
+	if !strings.Contains(cancel, "loses the remaining old values") {
+		c.Errorf("the offer to cancel is %q", cancel)
+	}
+	for _, next := range strings.Split(steps, "`tagma ")[1:] {
 		next, _, _ = strings.Cut(next, "`")
 		c.cli.Expect(0, "", strings.Fields(next)...)
 	}
-	c.expect(values{"config": "good", "probe": "1"})
+	c.expect(values{"app/config": "good", "probe": "1"})
 }
 
 func TestLackOfSpaceSplitsNoTransaction(t *testing.T) {
