@@ -4,7 +4,7 @@ version: "2"
 
 run:
   allow-serial-runners: true
-  build-tags: [deploy, hosts, largestore, lint, root, scaleout, screenshots, seaweedfs]
+  build-tags: [deploy, hosts, largestore, lint, root, scaleout, screenshots, seaweedfs, timed]
 
 issues:
   max-issues-per-linter: 0

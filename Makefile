@@ -110,7 +110,7 @@ LONG := test-full race lint fuzz mutants guards critical-mutants upgrade release
 	whole-system cluster-sim cluster-interruptions cluster-large scale clients heavy-etcd shared-directory large-store smoke \
 	live-short live mix mix-dynamodb mix-streams liars three-zones bank bank-restore bank-fairness scale-out scale-grow scale-nodes recovery-matrix table-splits table-lifecycle large-delete backup-transactions backup-long backup-offsite backup-traffic backup-jobs bench-backup \
 	load-formats show-records show-faults show-steady show-table show-sync show-full \
-	check-root dynamodb-memory check-hosts hosts-overload hosts-copies hosts-soak fleet fleet-overload exhaustion \
+	worst-operation check-root dynamodb-memory check-hosts hosts-overload hosts-copies hosts-soak fleet fleet-overload exhaustion \
 	check-console console-screenshots check-monitoring check-chart check-release check-sandbox check-systemd check-kubernetes
 long: ## the long tier: check-all, every seed, mutants and campaigns (hours; needs root, strace and the deployment tools; LONG: only those targets)
 	.ci/run all

@@ -138,7 +138,8 @@ func (x *completion) read(ctx context.Context, op kv.Range) (kv.RangeReply, erro
 	if len(writes) == 0 {
 		return x.gather(ctx, op)
 	}
-	all, err := x.gather(ctx, kv.Range{Interval: op.Interval, Revision: x.before, KeysOnly: op.CountOnly})
+	keysOnly := op.CountOnly || op.KeysOnly && op.SortBy != kv.TargetValue
+	all, err := x.gather(ctx, kv.Range{Interval: op.Interval, Revision: x.before, KeysOnly: keysOnly})
 	for _, w := range writes {
 		all.KVs = applyWrite(all.KVs, w, x.before+1)
 	}

@@ -82,11 +82,11 @@ func (c *Client) Lock(ctx context.Context, name string, lease int64, value []byt
 	held.Key = fmt.Appendf(nil, "%s/%x", name, lease)
 	one := kv.Interval{Key: held.Key}
 	first := kv.Range{Interval: all, SortBy: kv.TargetCreate, Limit: 1, KeysOnly: true} // values could find no room
-	reply, now, err := c.Txn(c.soon(ctx), kv.Txn{
+	reply, now, err := replyOf[kv.TxnReply](c.ExecuteAll(ctx, kv.Txn{
 		Compares: []kv.Compare{{Interval: one, Target: kv.TargetCreate, Relation: kv.Equal}},
 		Then:     []kv.Op{kv.Put{Key: held.Key, Value: value, Lease: lease}, first},
 		Else:     []kv.Op{kv.Range{Interval: one, KeysOnly: true}, first},
-	})
+	}, nil))
 	if err != nil {
 		return Held{}, err
 	}

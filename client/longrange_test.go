@@ -134,3 +134,20 @@ func TestExecuteAllReadsPreviousPairsBeyondTheAllowanceAfterwards(t *testing.T) 
 		t.Errorf("it deletes %d keys and returns %d: %v", reply.Deleted, len(reply.Prev), err)
 	}
 }
+
+func TestLockWithManyRowsIsTaken(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	c, name := m.client(firstKey, 1<<30), string(longKey(0))
+	for i := range 100 { // of earlier holders, and too far apart for a scan to skip them
+		key := fmt.Appendf(nil, "%s/%d", name, 10+i)
+		for _, op := range []kv.Op{kv.Put{Key: key}, kv.DeleteRange{Interval: kv.Key(key)}} {
+			_, err := c.Execute(t.Context(), op)
+			m.must(err)
+		}
+	}
+	_, err := c.Execute(t.Context(), kv.Grant{ID: 1, TTL: 100})
+	m.must(err)
+	if held, err := c.Lock(t.Context(), name, 1, nil, nil); err != nil || held.Created == 0 {
+		t.Errorf("the lock is held since %d: %v", held.Created, err)
+	}
+}

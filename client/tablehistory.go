@@ -53,6 +53,11 @@ func (t *Table) History(ctx context.Context) (TableHistory, error) {
 	return least, nil
 }
 
+// DefaultHistory returns the period of tables that have none of their own, by the newest policy that the client knows.
+func (p ControlPlane) DefaultHistory() time.Duration {
+	return cmp.Or(time.Duration(p.Client.conn.Router.Policy().History())*time.Millisecond, KeepForever)
+}
+
 // shorterPeriod ignores a period that is not set.
 func shorterPeriod(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 

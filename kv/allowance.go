@@ -2,7 +2,7 @@ package kv
 
 import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/state/keyscan"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 )
 
 // A replica executes an ordered operation on the loop that serves all its keyspaces, so a long one stops
@@ -89,6 +89,17 @@ func (s *store) txnRows(op Txn) int {
 	return rows
 }
 
+// lockRows is what the locks of a large part count for. Each stores its key up to four times.
+func (s *store) lockRows(keys []twophase.Key) (rows int) {
+	if s.found == nil {
+		return 0
+	}
+	for _, k := range keys {
+		rows += 8 + len(k.Name)/32
+	}
+	return rows
+}
+
 // entries counts the compares and operations of a transaction and of those within it.
 func (op Txn) entries() int {
 	count := len(op.Compares)
@@ -101,15 +112,4 @@ func (op Txn) entries() int {
 		}
 	}
 	return count
-}
-
-// maxUserBytes bounds all users with the names of their roles, because the deletion of a role may rewrite them all.
-const maxUserBytes = 4 << 20
-
-func (s *store) userBytes() (bytes int) {
-	keyscan.Scan(s.rows, rulesKey(rulesUser, ""), rulesKey(rulesUser+1, ""), func(_ []byte, length int) bool {
-		bytes += length
-		return true
-	})
-	return bytes
 }

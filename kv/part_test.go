@@ -126,7 +126,7 @@ func FuzzPartEncodings(f *testing.F) {
 
 // A commit cannot be refused, so a part pays in advance for the versions that it will read.
 func TestPartPaysForTheKeysThatItOverwrites(t *testing.T) {
-	const now, each = 1000, 1000
+	const now, each = 1000, 850
 	var part kv.Txn
 	for i := range each {
 		part.Compares = append(part.Compares, kv.Absent(numbered(2*each+i)))

@@ -50,7 +50,7 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 	case ledger.OutOfTurn(part.Caller, part.Keys):
 		return nil, CodeConflict
 	}
-	if s.left = s.txnRows(op.Part); s.left < 0 {
+	if s.left = s.txnRows(op.Part) - s.lockRows(part.Keys); s.left < 0 {
 		return nil, CodeTooManyRows
 	}
 	var code Code

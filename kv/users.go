@@ -68,12 +68,16 @@ func readUser(rows machine.Rows, name string) (u user, ok bool) {
 	if !ok {
 		return u, false
 	}
+	return decodeUser(name, value), true
+}
+
+func decodeUser(name string, value []byte) user {
 	d := decoder{Reader: wire.NewReader(value)}
-	u = user{name: name, Secret: d.secret(), roles: d.names()}
+	u := user{name: name, Secret: d.secret(), roles: d.names()}
 	if d.Done() != nil {
 		panic("kv: a user's row is damaged")
 	}
-	return u, true
+	return u
 }
 
 func (u user) write(rows machine.Rows) {
@@ -362,18 +366,6 @@ func (s *store) addRole(name string) Code {
 	s.rules++
 	s.writeRole(name, nil)
 	return CodeOK
-}
-
-// deleteRole removes a role, also from the users that have it.
-func (s *store) deleteRole(name string) {
-	s.rules++
-	s.rows.Delete(rulesKey(rulesRole, name))
-	for _, holder := range s.names(rulesUser) {
-		if u, _ := readUser(s.rows, holder); u.has(name) {
-			u.roles = without(u.roles, name)
-			u.write(s.rows)
-		}
-	}
 }
 
 func (op As) encode(w *wire.Writer) {

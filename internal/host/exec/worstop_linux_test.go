@@ -1,3 +1,5 @@
+//go:build timed
+
 package exec
 
 import (
@@ -55,7 +57,7 @@ type fullShard struct {
 	keys [][]byte // ascending
 	jobs []func()
 	last *engine.Version
-	user string   // for whom habits ask, unless it is empty
+	user string // for whom habits ask, unless it is empty
 }
 
 func newFullShard(t *testing.T, c contents) *fullShard {
@@ -242,11 +244,11 @@ func (x *fullShard) worstOf(seed uint64, lead int) finding {
 // TestWorstOperation searches for the operation that holds a node's loop longest under the default limits.
 // It measures time, and so runs only as `make worst-operation`.
 func TestWorstOperation(t *testing.T) {
-	first, err := strconv.ParseUint(os.Getenv("WORST_SEED"), 10, 64)
+	first, err := strconv.ParseUint(cmp.Or(os.Getenv("WORST_SEED"), "1"), 10, 64)
 	if err != nil {
-		t.Skip("run `make worst-operation`")
+		t.Fatal(err)
 	}
-	habits, err := strconv.ParseUint(cmp.Or(os.Getenv("WORST_HABITS"), "4"), 10, 64)
+	habits, err := strconv.ParseUint(cmp.Or(os.Getenv("WORST_HABITS"), "2"), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}

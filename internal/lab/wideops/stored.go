@@ -33,7 +33,7 @@ func (h *Habit) storedRange() kv.Interval {
 func (h *Habit) listLength(subject string) int {
 	longest := kv.LimitsAt(protocol.Newest, machine.Limits{}).ForShard().TxnOps
 	fitting := kv.OpCeiling / (2*len(h.Stored[0]) + 64)
-	return min(fitting, h.choice(subject, 1, 2, 8, 32, kv.MaxTxnOps, 2*kv.MaxTxnOps, 1024, 2048, 2200, 2200, 3072, longest))
+	return min(fitting, h.choice(subject, 1, 2, 8, 32, kv.MaxTxnOps, 2*kv.MaxTxnOps, 1024, 1750, 2048, 2200, 3500, longest))
 }
 
 // storedTxn has puts, deletes or reads of some keys. Its branch is longer still if it may nest.

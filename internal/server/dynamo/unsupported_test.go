@@ -73,3 +73,14 @@ func TestPointInTimeRecoverySetsTheHistory(t *testing.T) {
 	g.expect("ValidationException", "UpdateContinuousBackups", update, "null")
 	g.expect("ValidationException", "UpdateContinuousBackups", `{"TableName": "items"}`)
 }
+
+func TestPointInTimeRecoveryKeepsALongerHistoryOfTheCluster(t *testing.T) {
+	t.Parallel()
+	g := newWorld(t, startCluster(t, map[string]string{"table-history": "0"})).gateway()
+	g.create(1, false)
+	a := g.do("UpdateContinuousBackups", `{"TableName": "items", "PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": true}}`)
+	h, err := g.table().History(t.Context())
+	if !strings.Contains(string(a.Raw), `"PointInTimeRecoveryStatus":"ENABLED"`) || h.Period != 0 || err != nil {
+		t.Errorf("the table's own history is %v (%v), and the description %s", h.Period, err, a.Raw)
+	}
+}

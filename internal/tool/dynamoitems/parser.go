@@ -210,7 +210,9 @@ func (p *parser) endObject() (pair records.Pair, line int64, err error) {
 		return pair, o.line, records.Invalid(err)
 	}
 	if p.only == "" && !o.isScan {
-		if tables := tablesOf(o); len(tables) > 0 {
+		if tables, err := tablesOf(o); err != nil {
+			return pair, o.line, err
+		} else if len(tables) > 0 {
 			p.pending, err = writesTo(p.table.Name, tables)
 			p.pendingLine = o.line
 			return pair, o.line, err

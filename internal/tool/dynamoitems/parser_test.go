@@ -198,3 +198,12 @@ func FuzzParser(f *testing.F) {
 		}
 	})
 }
+
+func TestRequestOrModelOfManyElementsIsRefusedBeforeItIsDecoded(t *testing.T) {
+	elements := strings.Repeat("{},", maxCommas+1) + "{}"
+	for _, text := range []string{`{"shop":[` + elements + `]}`, `{"ModelName":"m","DataModel":[` + elements + `]}`} {
+		if _, _, err := Parser(table, "f")(strings.NewReader(text))(); !errors.Is(err, errTooManyElements) {
+			t.Errorf("%.20s gives %v", text, err)
+		}
+	}
+}

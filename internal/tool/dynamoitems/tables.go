@@ -41,15 +41,32 @@ type modelTable struct {
 	TableFacets []struct{ TableData []json.RawMessage }
 }
 
+// maxCommas bounds the elements of a request or a model, each of which takes about 200 bytes when it is decoded.
+const maxCommas = 1 << 19
+
+var errTooManyElements = fmt.Errorf("the object has over %d fields and list elements: split it, or write one item on each line", maxCommas)
+
 // tablesOf returns the writes of a request or a model by table, and nothing for any other object.
-func tablesOf(o *object) map[string][]write {
-	if model := o.get("DataModel").value; model != nil && o.get("ModelName").value != nil {
-		return tablesOfModel(model)
+func tablesOf(o *object) (map[string][]write, error) {
+	text, decode := o.get("DataModel").value, tablesOfModel
+	if text == nil || o.get("ModelName").value == nil {
+		text, decode = requestOf(o), tablesOfRequest
 	}
+	if bytes.Count(text, []byte(",")) > maxCommas {
+		return nil, errTooManyElements
+	}
+	return decode(text), nil
+}
+
+func requestOf(o *object) []byte {
 	request := o.get("RequestItems").value
 	if request == nil && len(o.fields) > 0 && bytes.HasPrefix(o.fields[0].value, []byte("[")) {
 		request = o.text()
 	}
+	return request
+}
+
+func tablesOfRequest(request []byte) map[string][]write {
 	var requests map[string][]writeRequest
 	if json.Unmarshal(request, &requests) != nil {
 		return nil

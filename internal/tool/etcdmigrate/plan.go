@@ -104,7 +104,7 @@ func (p *planner) tooLarge(events []kv.Event) error {
 	if !fitsReplay(p.limits, puts) {
 		next = "write these keys again in smaller transactions in the source, then import with --skip-history"
 	}
-	return advice.Refuse("raise max-txn-ops and max-request-bytes to the source's values, or "+next,
+	return advice.Refuse(fmt.Sprintf("raise max-txn-ops to %d and max-request-bytes to the source's value, or %s", min(len(events), kv.TxnOpsCeiling), next),
 		"revision %d changes %d keys, starting with %.256q, and does not fit a transaction of %d operations and %d bytes", first.Mod, len(events), first.Key, p.limits.TxnOps, p.limits.OpBytes)
 }
 

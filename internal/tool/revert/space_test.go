@@ -15,9 +15,12 @@ import (
 )
 
 // setQuota waits until a put has the wanted result. The key of that put must not be in a plan.
-func (w *world) setQuota(value string, want error) {
+func (w *world) setQuota(value string, want error) { w.setQuotaOf("probe", value, want) }
+
+// setQuotaOf waits until a put of a key shows the quota.
+func (w *world) setQuotaOf(key, value string, want error) {
 	w.cluster.Submit(testcluster.Admin(w, w.cluster.Options), &directory.Configure{Name: "keyspace-quota", Value: value})
-	testcluster.Until(w, "the quota applies", func() bool { return errors.Is(w.tryWrite("probe", "1"), want) })
+	testcluster.Until(w, "the quota applies", func() bool { return errors.Is(w.tryWrite(key, "1"), want) })
 }
 
 func (w *world) runWithoutSpace(p *Plan, o Options, deleted, withheld int64) *SpaceError {
@@ -79,15 +82,20 @@ func TestPrintedCommandsUndoAFloodAtTheQuota(t *testing.T) {
 }
 
 // undoFlood lets somebody write to the shard of a missing key between the revert's stop and the compaction.
+// All keys are in one route, so that the quota splits no shard.
 func undoFlood(c command) {
-	c.write(values{"app/config": "good", "app/other": "1", "probe": "1"})
+	c.write(values{"app/config": "good", "app/other": "1", "app/probe": "1"})
 	at := c.mark()
 	c.write(values{"app/config": ""})
-	c.flood(200, strings.Repeat("x", 2000))
+	junk := values{}
+	for key, value := range numbered(200, strings.Repeat("x", 2000)) {
+		junk["app/"+key] = value
+	}
+	c.write(junk)
 	p, err := c.target().Plan(c.Context(), c.path, Span{At: at}, func(int64) {})
 	c.must(err)
 	p.Close()
-	c.setQuota("64KiB", client.ErrQuota)
+	c.setQuotaOf("app/probe", "64KiB", client.ErrQuota)
 	out := c.expectExit(3, "deleted to make space: 200", "revert --yes --at "+at.Format(time.RFC3339))
 	c.write(values{"app/other": ""}) // the quota allows no put
 
@@ -100,7 +108,7 @@ func undoFlood(c command) {
 		next, _, _ = strings.Cut(next, "`")
 		c.cli.Expect(0, "", strings.Fields(next)...)
 	}
-	c.expect(values{"app/config": "good", "probe": "1"})
+	c.expect(values{"app/config": "good", "app/probe": "1"})
 }
 
 func TestLackOfSpaceSplitsNoTransaction(t *testing.T) {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -18,15 +19,23 @@ func (s *Store) RecoveryDays(ctx context.Context, name string) (int64, error) {
 	if err != nil || t.Schema.RecoveryDays == 0 {
 		return 0, err
 	}
-	h, err := t.rows.History(ctx)
-	if err != nil || h.Period < time.Duration(t.Schema.RecoveryDays)*day {
+	kept, err := s.history(ctx, t)
+	if err != nil || kept < time.Duration(t.Schema.RecoveryDays)*day {
 		return 0, err
 	}
 	return t.Schema.RecoveryDays, nil
 }
 
+func (s *Store) history(ctx context.Context, t *Table) (time.Duration, error) {
+	h, err := t.rows.History(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return cmp.Or(h.Period, s.client.ControlPlane().DefaultHistory()), nil
+}
+
 // SetRecoveryDays sets the table's history to so many days, or with 0 to the cluster's setting. It never shortens
-// a period that an operator has set for the table. If it fails, a repetition completes it.
+// a period that an operator has set for the table or the cluster. If it fails, a repetition completes it.
 func (s *Store) SetRecoveryDays(ctx context.Context, name string, days int64) error {
 	t, err := s.Present(ctx, name)
 	if err != nil {
@@ -35,12 +44,12 @@ func (s *Store) SetRecoveryDays(ctx context.Context, name string, days int64) er
 	if days == 0 && t.Schema.RecoveryDays == 0 {
 		return nil
 	}
-	h, err := t.rows.History(ctx)
+	kept, err := s.history(ctx, t)
 	if err != nil {
 		return err
 	}
 	period, own := time.Duration(days)*day, time.Duration(t.Schema.RecoveryDays)*day
-	if h.Period <= period || h.Period == own {
+	if kept <= period || kept == own {
 		if err := t.rows.SetHistory(ctx, period); err != nil {
 			return err
 		}

@@ -43,7 +43,8 @@ func TestLostQuorumMakesFiguresOld(t *testing.T) {
 	p.goTo("keys", "table", "orders")
 	p.await(`/confirmed by a quorum at \d\d:\d\d:\d\d/.test(document.querySelector('#key-list')?.innerText)`)
 	p.await("!document.querySelector('#age').innerText")
-	p.eval("fetch('api/demo/kill?node=1', {method: 'POST'})")
+	p.eval("fetch('api/demo/kill?node=1', {method: 'POST'}).then(() => { window.killed = true })")
+	p.await("window.killed === true")
 	p.seeOldFigures(time.Now())
 
 	p.goTo("tables", "keyspace", "default", "table", "unlisted")
