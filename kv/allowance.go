@@ -89,13 +89,13 @@ func (s *store) txnRows(op Txn) int {
 	return rows
 }
 
-// lockRows is what the locks of a large part count for. Each stores its key up to four times.
+// lockRows is what the locks of a part count for. Each stores its key up to four times.
 func (s *store) lockRows(keys []twophase.Key) (rows int) {
-	if s.found == nil {
+	if !s.hasAllowance() {
 		return 0
 	}
 	for _, k := range keys {
-		rows += 8 + len(k.Name)/32
+		rows += 8 + max(len(k.Name)-64, 0)/16
 	}
 	return rows
 }
