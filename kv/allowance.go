@@ -27,6 +27,11 @@ const (
 	loadedRows  = 4
 	farRowBytes = 256
 
+	// The lock of a key counts as lockedKeyRows, and a row for each lockedRowBytes beyond shortKeyBytes.
+	lockedKeyRows  = 8
+	lockedRowBytes = 16
+	shortKeyBytes  = 64
+
 	// rowsPerEntry is the allowance for each of TxnOps, if that is more: a key in each of the three lists.
 	rowsPerEntry = 80
 )
@@ -95,7 +100,7 @@ func (s *store) lockRows(keys []twophase.Key) (rows int) {
 		return 0
 	}
 	for _, k := range keys {
-		rows += 8 + max(len(k.Name)-64, 0)/16
+		rows += lockedKeyRows + max(len(k.Name)-shortKeyBytes, 0)/lockedRowBytes
 	}
 	return rows
 }

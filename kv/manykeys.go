@@ -20,9 +20,12 @@ type foundVersion struct {
 	paid   bool
 }
 
-// expectKeys has an operation use foundVersions if it names more keys than an ordinary transaction can.
+// ordinaryEntries is the most that a flat transaction has under etcd's default limits.
+const ordinaryEntries = 3 * MaxTxnOps
+
+// expectKeys has an operation use foundVersions if it names more keys than that.
 func (s *store) expectKeys(count int) {
-	if s.hasAllowance() && count > 3*MaxTxnOps {
+	if s.hasAllowance() && count > ordinaryEntries {
 		s.found = make(foundVersions, count)
 	}
 }
