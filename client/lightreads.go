@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
@@ -23,20 +22,7 @@ func (c *Client) scanShard(ctx context.Context, op kv.Op, maxAge time.Duration) 
 	if locked, ok := result.Reply.(kv.ScanReply); ok {
 		result, err = c.scanOnce(ctx, kv.Scan{Op: op, Ticket: locked.Ticket}, 0)
 	}
-	long, ok := op.(kv.Range)
-	if !ok || !errors.Is(err, kv.CodeTooManyRows) {
-		return result, err
-	}
-	present, barrierErr := c.scanShard(ctx, kv.Barrier{Keys: long.Interval}, 0)
-	if barrierErr != nil {
-		return present, barrierErr
-	}
-	if long.Revision <= 0 {
-		long.Revision = present.Revision
-	}
-	result, err = c.orInParts(ctx, long, result, err)
-	result.Revision = present.Revision
-	return result, err
+	return c.orInParts(ctx, op, result, err)
 }
 
 func (c *Client) scanOnce(ctx context.Context, op kv.Scan, maxAge time.Duration) (kv.Result, error) {

@@ -18,36 +18,17 @@ func (c *Client) orInParts(ctx context.Context, op kv.Op, result kv.Result, err 
 	if !ok || long.Part || !errors.Is(err, kv.CodeTooManyRows) {
 		return result, err
 	}
+	if long.Revision <= 0 { // the refusal has waited for the same locks as the answer would have
+		long.Revision = result.Revision
+	}
 	var whole kv.RangeReply
-	var revision int64
-	size, pairs := 0, long
-	if pairs.NoCount = true; long.Limit > 0 {
-		pairs.Limit++ // for the next key
+	p := &pager{c: c}
+	if err = nil; !long.CountOnly {
+		whole, err = p.firstPairs(ctx, long)
 	}
-	err = c.Pages(ctx, pairs, func(page kv.RangeReply, at int64) error {
-		revision, whole.Count = at, whole.Count+page.Count
-		for _, pair := range page.KVs {
-			size += pairSize(&pair)
-			if n := int64(len(whole.KVs)); n > 0 && (n == long.Limit || size > kv.MaxPayload) {
-				whole.More, whole.Next = true, pair.Key
-				return errAnswerFull
-			}
-			whole.KVs = append(whole.KVs, pair)
-		}
-		return nil
-	})
-	if errors.Is(err, errAnswerFull) {
-		err = nil
-	}
-	if !long.CountOnly {
-		whole.Count = 0
-	}
-	if err == nil && !long.CountOnly && !long.NoCount {
+	if err == nil && !omitsCount(long) {
 		count := kv.Range{Interval: long.Interval, Revision: long.Revision, Before: long.Before, CountOnly: true}
-		if count.Revision <= 0 {
-			count.Revision = revision
-		}
-		err = c.Pages(ctx, count, func(page kv.RangeReply, _ int64) error {
+		err = p.pages(ctx, count, long.Revision, func(page kv.RangeReply, _ int64) error {
 			whole.Count += page.Count
 			return nil
 		})
@@ -55,7 +36,30 @@ func (c *Client) orInParts(ctx context.Context, op kv.Op, result kv.Result, err 
 	if err != nil {
 		return kv.Result{}, err
 	}
-	return kv.Result{Revision: revision, Reply: whole}, nil
+	return kv.Result{Revision: result.Revision, Reply: whole}, nil
+}
+
+// firstPairs reads as much of a range at its revision as one answer has room for, without the count.
+func (p *pager) firstPairs(ctx context.Context, op kv.Range) (first kv.RangeReply, _ error) {
+	size, limit := 0, op.Limit
+	if op.NoCount = true; limit > 0 {
+		op.Limit++ // for the next key
+	}
+	err := p.pages(ctx, op, op.Revision, func(page kv.RangeReply, _ int64) error {
+		for _, pair := range page.KVs {
+			size += pairSize(&pair)
+			if n := int64(len(first.KVs)); n > 0 && (n == limit || size > kv.MaxPayload) {
+				first.More, first.Next = true, pair.Key
+				return errAnswerFull
+			}
+			first.KVs = append(first.KVs, pair)
+		}
+		return nil
+	})
+	if errors.Is(err, errAnswerFull) {
+		err = nil
+	}
+	return first, err
 }
 
 // isLong reports whether a range in a transaction may need more rows than the transaction has.

@@ -96,20 +96,20 @@ func TestExecuteAllReadsRangesBeyondTheAllowanceAfterwards(t *testing.T) {
 
 func TestPageOfATableBeyondTheAllowanceIsReadInParts(t *testing.T) {
 	m := newModel(t, protocol.Newest)
-	table := m.create(TableOptions{TableLayout: TableLayout{Shards: 1}})
-	for i := range longKeys {
+	table := m.create(TableOptions{TableLayout: TableLayout{Shards: 2}})
+	for i := range 2 * longKeys {
 		_, _, err := table.Put(t.Context(), kv.Put{Key: longKey(i)})
 		m.must(err)
 	}
 	read := 0
 	for rest, cursor := longRange, ""; len(rest.Key) > 0; {
 		page, err := table.Page(t.Context(), kv.Range{Interval: rest, Limit: 200}, cursor)
-		if m.must(err); len(page.KVs) == 0 || !bytes.Equal(page.KVs[0].Key, longKey(read)) || page.Count != int64(longKeys-read) {
+		if m.must(err); len(page.KVs) == 0 || !bytes.Equal(page.KVs[0].Key, longKey(read)) || page.Count != int64(2*longKeys-read) {
 			t.Fatalf("the page after %d keys has %d of %d", read, len(page.KVs), page.Count)
 		}
 		read, rest.Key, cursor = read+len(page.KVs), page.Next, page.Cursor
 	}
-	if read != longKeys {
+	if read != 2*longKeys {
 		t.Errorf("the pages have %d keys", read)
 	}
 }
@@ -135,19 +135,16 @@ func TestExecuteAllReadsPreviousPairsBeyondTheAllowanceAfterwards(t *testing.T) 
 	}
 }
 
-func TestLockWithManyRowsIsTaken(t *testing.T) {
+func TestLockWithManyWaitersIsFoundAgain(t *testing.T) {
 	m := newModel(t, protocol.Newest)
 	c, name := m.client(firstKey, 1<<30), string(longKey(0))
-	for i := range 100 { // of earlier holders, and too far apart for a scan to skip them
-		key := fmt.Appendf(nil, "%s/%d", name, 10+i)
-		for _, op := range []kv.Op{kv.Put{Key: key}, kv.DeleteRange{Interval: kv.Key(key)}} {
-			_, err := c.Execute(t.Context(), op)
-			m.must(err)
-		}
-	}
 	_, err := c.Execute(t.Context(), kv.Grant{ID: 1, TTL: 100})
 	m.must(err)
-	if held, err := c.Lock(t.Context(), name, 1, nil, nil); err != nil || held.Created == 0 {
+	for lease := range longKeys {
+		_, _, err := c.Put(t.Context(), kv.Put{Key: fmt.Appendf(nil, "%s/%x", name, lease+1)})
+		m.must(err)
+	}
+	if held, err := c.Lock(t.Context(), name, 1, nil, nil); err != nil || held.Created != 2 {
 		t.Errorf("the lock is held since %d: %v", held.Created, err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 // with CodeTooManyRows, before it writes, if it needs more:
 //
 //   - A row that a scan passes counts once, and once more for each 64 bytes of its key.
-//   - It counts loadedRows times if the scan may read values, and not only keys.
+//   - A key that exists counts as loadedRows more if the scan may read its version, and not only its row's key.
 //   - A key that the operation names, or deletes without a pending delete, counts as keyRows.
 //   - A named key counts as versionRows more if its present version is read or overwritten (manykeys.go).
 //   - A far value that it reads counts as keyRows, and a row for each farRowBytes.
@@ -24,7 +24,7 @@ const (
 	keyRows = 12 // looking a key up costs about as much as passing so many rows
 
 	versionRows = 22
-	loadedRows  = 4
+	loadedRows  = 3
 	farRowBytes = 256
 
 	// The lock of a key counts as lockedKeyRows, and a row for each lockedRowBytes beyond shortKeyBytes.
@@ -73,16 +73,17 @@ func (s *store) spend(rows int) {
 // exhausted reports whether the operation will be refused, so that further scans may as well find nothing.
 func (s *store) exhausted() bool { return s.left < 0 && s.hasAllowance() }
 
-// loading runs a scan that reads the values of its rows.
-func (s *store) loading(scan func()) {
+// loading returns a yield that pays for reading each version, and with values for its far value too.
+func (s *store) loading(values bool, yield func(row) bool) func(row) bool {
 	if !s.hasAllowance() {
-		scan()
-		return
+		return yield
 	}
-	left := s.left
-	s.left /= loadedRows
-	scan()
-	s.left = min(left, s.left*loadedRows+left%loadedRows)
+	return func(r row) bool {
+		if s.left -= loadedRows; values && isFar(r.kind) {
+			s.left -= versionRows
+		}
+		return yield(r)
+	}
 }
 
 // txnRows is how many rows a transaction may pass, besides looking up its keys. It may be negative.

@@ -34,9 +34,9 @@ func TestOperationsBeyondTheAllowanceAreRefusedAndWriteNothing(t *testing.T) {
 	}{
 		"a count":           {count, 630, 640},
 		"a count and a put": {func(n int) kv.Op { return kv.Txn{Then: []kv.Op{count(n), kv.Put{Key: []byte("z")}}} }, 315, 320},
-		"a sorted range":    {func(n int) kv.Op { return kv.Range{Interval: between(0, n), SortBy: kv.TargetCreate, Limit: 1} }, 155, 160},
+		"a sorted range":    {func(n int) kv.Op { return kv.Range{Interval: between(0, n), SortBy: kv.TargetCreate, Limit: 1} }, 615, 625},
 		"revisions":         {func(n int) kv.Op { return compare(n, kv.TargetMod) }, 630, 640},
-		"versions":          {func(n int) kv.Op { return compare(n, kv.TargetVersion) }, 155, 160},
+		"versions":          {func(n int) kv.Op { return compare(n, kv.TargetVersion) }, 615, 625},
 		"overlapping deletes": {func(n int) kv.Op {
 			return each(n, func(i int) kv.Op { return deleteBetween(i, 200) })
 		}, 3, 4},

@@ -91,7 +91,7 @@ func (b *backwardScan) finishKey() bool {
 	if r.kind == kindTombstone || b.pending.covering(r) != nil {
 		return true
 	}
-	b.store.spend(loadedRows - 1) // its value takes a seek
+	b.store.spend(keyRows - loadedRows) // its value takes a seek
 	return b.yield(r)
 }
 

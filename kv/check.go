@@ -72,7 +72,7 @@ func (s *store) reserveRoom(keys Interval) {
 	s.visit(keys, s.revision, func(r row) bool {
 		s.room -= minKV + len(keyOf(r.stem)) + len(s.value(r))
 		if !keys.single() {
-			s.spend(loadedRows - 1)
+			s.spend(loadedRows)
 		}
 		return s.room >= 0
 	})

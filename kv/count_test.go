@@ -21,6 +21,9 @@ const (
 	wideKeyBytes = 8000
 )
 
+// highestAllowance lets a model with very long keys run its operations with few refusals.
+var highestAllowance = machine.Limits{TxnOps: kv.TxnOpsCeiling}
+
 // counting is a keyspace on which operations can wait, as on a replica.
 type counting struct {
 	versioned
@@ -53,7 +56,7 @@ func (c *counting) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
 func (c *counting) try(t *testing.T, op kv.Op) (kv.Result, bool) {
 	t.Helper()
 	c.postponed = false
-	call := machine.Call{Op: op.Encode(), Time: c.now, Protocol: c.protocol}
+	call := machine.Call{Op: op.Encode(), Time: c.now, Protocol: c.protocol, Limits: c.limits}
 	call.Principal[0] = c.client
 	r, err := kv.DecodeResult(kv.Machine{}.Execute(c, call))
 	if err != nil {
@@ -123,13 +126,14 @@ func (g contendedRanges) ops(revision int64) []kv.Op {
 	return []kv.Op{kv.Put{Key: wideKey(at)}, kv.DeleteRange{Interval: kv.Key(wideKey(g.IntN(contendedKeys)))}}
 }
 
-// Protocol version 1 deletes in one step, so it defines each answer. An operation that waits must have no effect.
+// Protocol version 1 deletes in one step, so it defines each answer. An operation that waits or is refused must have no effect.
 func TestCountedDeletesLookImmediate(t *testing.T) {
 	testenv.FullTier(t)
-	late := 0
+	late, refused := 0, 0
 	for seed := range uint64(4) {
 		g := contendedRanges{rand.New(rand.NewPCG(seed, 2))}
 		direct, stepped := &versioned{protocol: 1}, newCounting(t, 0)
+		stepped.limits = highestAllowance
 		revision := int64(1)
 		var waiting []kv.Op
 		both := func(ops ...kv.Op) {
@@ -137,6 +141,10 @@ func TestCountedDeletesLookImmediate(t *testing.T) {
 				got, done := stepped.try(t, op)
 				if !done {
 					waiting = append(waiting, op)
+					continue
+				}
+				if _, isTxn := op.(kv.Txn); isTxn && got.Code == kv.CodeTooManyRows {
+					refused++
 					continue
 				}
 				if revision = got.Revision; !reflect.DeepEqual(got, direct.do(t, op)) {
@@ -168,6 +176,9 @@ func TestCountedDeletesLookImmediate(t *testing.T) {
 			repeat()
 		}
 		both(kv.Range{Interval: everything, CountOnly: true})
+	}
+	if refused > 8 {
+		t.Errorf("%d transactions were refused", refused)
 	}
 	if late < 40 {
 		t.Errorf("only %d deletes have executed after a wait", late)

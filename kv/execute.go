@@ -389,13 +389,7 @@ func (s *store) tryRanges(ops []Op) {
 
 func (s *store) holdAll(compares []Compare) bool {
 	for _, c := range compares {
-		holds := false
-		if c.single() || c.Target == TargetMod {
-			holds = s.holds(c)
-		} else {
-			s.loading(func() { holds = s.holds(c) })
-		}
-		if !holds {
+		if !s.holds(c) {
 			return false
 		}
 	}
@@ -407,7 +401,7 @@ func (s *store) holds(c Compare) bool {
 		return s.keyUnchanged(c.Key, c.Number)
 	}
 	found, holds := false, true
-	s.visit(c.Interval, s.revision, func(r row) bool {
+	judge := func(r row) bool {
 		found = true
 		switch c.Target { // the row's key has the revision, so not every target reads the row
 		case TargetValue:
@@ -424,7 +418,11 @@ func (s *store) holds(c Compare) bool {
 			holds = c.Relation.of(cmp.Compare(r.lease(), c.Number))
 		}
 		return holds
-	})
+	}
+	if !c.single() && c.Target != TargetMod {
+		judge = s.loading(c.Target == TargetValue, judge)
+	}
+	s.visit(c.Interval, s.revision, judge)
 	if !found {
 		return c.Target != TargetValue && c.Relation.of(cmp.Compare(0, c.Number))
 	}

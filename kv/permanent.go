@@ -35,7 +35,7 @@ func (s *store) checkCreated(keys Interval) Code {
 	created := false
 	s.visit(keys, s.revision, func(r row) bool {
 		if created = writerOf(r.record()).Created; !keys.single() {
-			s.spend(loadedRows - 1)
+			s.spend(loadedRows)
 		}
 		return !created
 	})

@@ -63,14 +63,9 @@ func (s *store) rangeKeys(op Range) RangeReply {
 
 // visitRange yields the keys that a Range looks at.
 func (s *store) visitRange(op Range, yield func(row) bool) {
-	if op.single() || op.CountOnly {
-		s.visitPart(op, yield)
-	} else {
-		s.loading(func() { s.visitPart(op, yield) })
+	if !op.single() && !op.CountOnly && !(op.Part && s.whole) { // a Part by itself is short enough
+		yield = s.loading(op.SortBy == TargetValue, yield)
 	}
-}
-
-func (s *store) visitPart(op Range, yield func(row) bool) {
 	revision := op.Revision
 	if revision <= 0 {
 		revision = s.present()

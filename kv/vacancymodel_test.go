@@ -51,7 +51,8 @@ func newVacancyTrial(t *testing.T, seed uint64, padding int) *vacancyTrial {
 }
 
 func (c *vacancyTrial) call(op kv.Op) machine.Call {
-	return machine.Call{Keyspace: []byte(c.header.RootNames()[0]), Op: op.Encode(), Time: 1, Protocol: c.rows.protocol}
+	return machine.Call{Keyspace: []byte(c.header.RootNames()[0]), Op: op.Encode(), Time: 1, Protocol: c.rows.protocol,
+		Limits: highestAllowance}
 }
 
 func (c *vacancyTrial) replyOf(raw []byte) kv.Reply {

@@ -135,7 +135,7 @@ func (c *cluster) checkConsoleAccess() {
 	}
 	for r, want := range map[request]int{
 		{app, "/api/keys?prefix=public/"}: http.StatusOK, {anonymous, "/api/keys?prefix=public/"}: http.StatusForbidden,
-		{app, "/api/keys"}: http.StatusForbidden, {app, "/api/history" + secret}: http.StatusForbidden,
+		{app, "/api/keys"}: http.StatusOK, {app, "/api/history" + secret}: http.StatusForbidden,
 		{app, "/api/receipt" + secret}: http.StatusForbidden, {anonymous, "/api/receipt" + secret}: http.StatusForbidden,
 	} {
 		testcluster.Await(c.t, func() error {
@@ -144,7 +144,7 @@ func (c *cluster) checkConsoleAccess() {
 			body, err := io.ReadAll(response.Body)
 			if c.must(errors.Join(err, response.Body.Close())); response.StatusCode == http.StatusServiceUnavailable {
 				return fmt.Errorf("%s: %s", r.path, body)
-			} else if response.StatusCode != want {
+			} else if response.StatusCode != want || r.path == "/api/keys" && !bytes.Contains(body, []byte(`"keys":[]`)) {
 				c.t.Errorf("%s: status %d, want %d: %s", r.path, response.StatusCode, want, body)
 			}
 			return nil

@@ -296,8 +296,12 @@ func TestTableDeleteSparesARestoredTable(t *testing.T) {
 	d.expect("", "backup $W/backup", exitDone, "")
 	for n := 2; !t.Failed(); n++ {
 		d.put(fmt.Sprint(n)) // or the restore would change nothing
-		restored := -1
-		restore := func() { restored, _, _ = tagma(t, "", d.words("restore $W/backup $T --yes")...) }
+		restored, wasDeleted := -1, false
+		restore := func() {
+			_, err := d.client.Table(t.Context(), "stock")
+			wasDeleted = errors.Is(err, client.ErrNoTable)
+			restored, _, _ = tagma(t, "", d.words("restore $W/backup $T --yes")...)
+		}
 		f := &stepFault{kind: interruption, n: n, interrupt: restore, steps: map[stepKind]int{}}
 		var stderr strings.Builder
 		a := &app{in: strings.NewReader(""), out: f, err: &stderr}
@@ -308,7 +312,8 @@ func TestTableDeleteSparesARestoredTable(t *testing.T) {
 			}
 			return
 		}
-		if restored != exitDone || code == exitDone || !strings.Contains(stderr.String(), "was restored") || !d.has("pen") {
+		refused := code != exitDone && strings.Contains(stderr.String(), "was restored")
+		if restored != exitDone || !refused && !(wasDeleted && code == exitDone) || !d.has("pen") {
 			t.Errorf("at request %d, the restore exits with %d, and the deletion with %d: %s", n, restored, code, &stderr)
 		}
 	}

@@ -145,7 +145,7 @@ func TestLargestPartOfCreatedEntriesCommits(t *testing.T) {
 	x.govern(machine.RightCreate, "k")
 	var part kv.Txn
 	for i := range kv.OpCeiling/kv.MaxKey - 2 {
-		part.Then = append(part.Then, kv.Put{Key: fmt.Appendf(nil, "%0*d", kv.MaxKey, i)})
+		part.Then = append(part.Then, kv.Put{Key: fmt.Appendf(nil, "%08d", i), Value: make([]byte, kv.MaxKey-8)})
 	}
 	_, parts := x.transaction(x.root, right, part, kv.Txn{})
 	x.expect(kv.CodeOK, x.root, kv.InShard{Op: parts[0]})
