@@ -58,7 +58,7 @@ func TestStreamOutlivesItsTable(t *testing.T) {
 		}
 		_, err = g.client.ControlPlane().OpenTables(t.Context())
 		g.must(err)
-		old.gateway = g.world.gateway()
+		old.gateway = g.gateway()
 		old.maintain()
 		for _, s := range old.shards() {
 			if old.status() != "DISABLED" || s.SequenceNumberRange.EndingSequenceNumber == "" {
@@ -94,7 +94,7 @@ func TestNoGatewayServesTheItemsOfADeletedTable(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, g *gateway) {
 		g.create(2, false)
 		g.put("a", "old")
-		beforeStream, afterStream, writer := g.world.gateway(), g.world.gateway(), g.world.gateway()
+		beforeStream, afterStream, writer := g.gateway(), g.gateway(), g.gateway()
 		beforeStream.get("a")
 		g.maintain()
 		old := g.switchStream(enableStream)
@@ -148,7 +148,7 @@ func readApartFromSchema(t *testing.T, cluster *testcluster.Cluster, homeInSecon
 				g.put(id, "crimson")
 				impatient := cluster.Options
 				impatient.Timeout = 3 * time.Second
-				reader := itemReader{g.world.gatewayFor(impatient), id}
+				reader := itemReader{g.gatewayFor(impatient), id}
 				reader.get(id)
 				return reader
 			}
@@ -205,7 +205,7 @@ func TestAnotherGatewayFinishesADeletionAndKeepsTheStream(t *testing.T) {
 		stopped, ended := g.breakAt(1, store.InDrop), make(chan answer)
 		go func() { ended <- g.do("DeleteTable", itemsTable) }()
 		stopped.await()
-		old.gateway = g.world.gateway()
+		old.gateway = g.gateway()
 		g.expectRecords(old.readAll(1000), "INSERT a >red")
 		old.defineStreamed("items", bothImages)
 		old.put("a", "new")
@@ -281,7 +281,7 @@ func TestPurgeSparesARestoredTable(t *testing.T) {
 func TestNoWriteFollowsTheEndOfADeletedTablesStream(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, g *gateway) {
 		old := g.createStreamed(4, bothImages)
-		writer, rows := g.world.gateway(), g.table()
+		writer, rows := g.gateway(), g.table()
 		var id string // of an item outside the schema's shard, so that only a fence stops its writes
 		for i, s := 0, g.schema(); id == ""; i++ {
 			row, err := s.RowOfItem(attr.Map{"id": attr.String(strconv.Itoa(i))})
@@ -325,7 +325,7 @@ func TestLateDeletionStopsTheWritersOfTheNextTable(t *testing.T) {
 		go func() { deleted <- g.do("DeleteTable", itemsTable) }()
 		deletion.await()
 
-		writer := g.world.gateway()
+		writer := g.gateway()
 		writer.defineStreamed("items", bothImages)
 		next := writer.latestStream()
 		writer.put("a", "red")

@@ -55,7 +55,7 @@ func (m *Mark) Others() (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer locks.Close()
+	defer func() { _ = locks.Close() }()
 	return m.count(locks)
 }
 
