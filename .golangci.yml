@@ -27,6 +27,7 @@ linters:
             - ${config-path}/internal/base/auth/**
             - ${config-path}/internal/base/codec/**
             - ${config-path}/internal/base/flow/**
+            - ${config-path}/internal/base/invariants/**
             - ${config-path}/internal/base/quorum/**
             - ${config-path}/internal/base/shard/**
             - ${config-path}/internal/base/wire/**
@@ -103,6 +104,8 @@ linters:
       - {linters: [depguard], path: ^sim/, text: "import '(math/rand/v2|github.com/anishathalye/porcupine)'"}
       # Its liar and its measure of memory must cover fields that nobody has told them of.
       - {linters: [depguard], path: ^sim/internal/(fields|heapwalk|unscripted)/, text: "import 'reflect'"}
+      # It asks once, at the start, whether the process is a test; no result depends on that.
+      - {linters: [depguard], path: ^internal/base/invariants/, text: "import '(os|testing)'"}
       # The lock guards the nodes that a background job hands to the loop; no result depends on it.
       - {linters: [depguard], path: ^internal/state/rowstore/, text: "import '(hash/crc32|sync)'"}
 

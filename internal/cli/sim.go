@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/invariants"
 	"github.com/tagma-db/tagma/internal/tool/campaign"
 	"github.com/tagma-db/tagma/sim"
 )
@@ -34,6 +35,7 @@ and exits with code 4. --shrink minimizes that run first, which can take minutes
   tagma sim --replay tagma-sim-17-small.json --story run.txt`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			invariants.Enable()
 			stop := periodically(func() {
 				if made, runs, violations := s.Progress(); made < runs {
 					fmt.Fprintf(a.err, "%d of %d runs, %d violations\n", made, runs, violations)

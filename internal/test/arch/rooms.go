@@ -11,7 +11,7 @@ import (
 // layers are the rows of ARCHITECTURE.md's package map, the lowest first. An
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
-	{"internal/base/asowner", "internal/base/flow", "internal/test/testport"},
+	{"internal/base/asowner", "internal/base/flow", "internal/base/invariants", "internal/test/testport"},
 	{"internal/base/wire", "internal/state/trail", "internal/state/eventrow", "internal/base/failpoint", "internal/base/async", "internal/base/input", "internal/base/quorum", "internal/base/fdlimit", "internal/base/spool", "internal/base/disksort", "internal/base/sdnotify", "internal/base/sockets", "internal/base/shell", "internal/base/release", "internal/lab/netns", "internal/lab/consumer", "internal/lab/locals3"},
 	{"machine", "internal/lab/launch", "internal/base/admission", "internal/lab/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/state/rowdigest", "internal/base/memory", "internal/base/monitorhttp"},
 	{"internal/lab/inject", "internal/lab/bulletin", "internal/base/embedding", "internal/base/isolate", "internal/base/jobs", "internal/base/damage", "internal/base/importmark", "internal/base/auth", "internal/state/merkle", "internal/state/split", "internal/state/changes", "internal/state/loss", "internal/state/keyscan", "internal/state/rowstore"},
