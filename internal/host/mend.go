@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/offline"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/loss"
@@ -19,11 +20,11 @@ import (
 // the later slots, and Finish says what is lost. Signed roots say nothing about such a state, so
 // only the certificates of those slots are checked.
 type Mending struct {
-	r    *Remains
-	exec *exec.Mending
+	r       *Remains
+	mending *offline.Mending
 
 	Witnesses int  // see engine.Gathered
-	Rebuilt   bool // see exec.Mending
+	Rebuilt   bool // see offline.Mending
 }
 
 // Root returns that of the state which the store claims to have saved. Slot must not be 0.
@@ -57,11 +58,11 @@ func (r *Remains) Mend(from *Fragments, stores []Store, mender loss.Mender, c *d
 	if err = cmp.Or(err, s.Err()); err != nil {
 		return nil, err
 	}
-	m, err := r.exec.Mend(gathered.Damage, mender, c, save)
+	m, err := r.Plane().offline().Mend(gathered.Damage, mender, c)
 	if err = cmp.Or(s.Err(), err); err != nil {
 		return nil, err
 	}
-	return &Mending{r: r, exec: m, Witnesses: gathered.Witnesses, Rebuilt: m.Rebuilt}, nil
+	return &Mending{r: r, mending: m, Witnesses: gathered.Witnesses, Rebuilt: m.Rebuilt}, nil
 }
 
 // mendBytes is how much a Mending buffers before it saves.
@@ -82,14 +83,14 @@ func (m *Mending) Continue(e directory.Epoch, logs []*pbft.Restore) error {
 		if _, size := r.state.Rows.Buffered(); size >= mendBytes {
 			r.Plane().saveSlot()
 		}
-		return !r.exec.Over() && r.err() == nil && m.exec.Err() == nil
+		return !r.exec.Over() && r.err() == nil && m.mending.Err() == nil
 	})
-	return cmp.Or(r.err(), m.exec.Err())
+	return cmp.Or(r.err(), m.mending.Err())
 }
 
 // Finish saves the state, and returns what it has lost.
 func (m *Mending) Finish() ([]loss.Item, error) {
-	items := m.exec.Finish()
+	items := m.mending.Finish()
 	for i := range items {
 		items[i].Group = m.r.state.group
 	}

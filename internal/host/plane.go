@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/offline"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/attribution"
@@ -185,7 +186,7 @@ func (p Plane) Checkpoint(epoch uint64) *control.Checkpoint {
 // a lost one. Equal arguments give an equal root. If writes may have been lost, the
 // recorded client sessions expire.
 func (p Plane) Fill(base *group.Base, policy *directory.Policy, lossy bool) error {
-	p.exec.Fill(base, policy, lossy, p.saveSlot)
+	p.offline().Fill(base, policy, lossy)
 	return p.state.Err()
 }
 
@@ -196,47 +197,49 @@ func (p Plane) Bump(m machine.Bumper, b machine.Bump, version int) error {
 	if err := protocol.MachineRangeOf(m).Check(p.exec.MachineVersion()); err != nil {
 		return err
 	}
-	p.exec.Bump(m, b, version, p.saveSlot)
+	p.offline().Bump(m, b, version)
 	return p.state.Err()
 }
 
 // RaiseMachineVersion is like Bump for the version of the machine's logic. A state that has it keeps
 // its slot and its root. protocolVersion must be at least 6.
 func (p Plane) RaiseMachineVersion(protocolVersion, machineVersion int) error {
-	p.exec.RaiseMachineVersion(protocolVersion, machineVersion, p.saveSlot)
+	p.offline().RaiseMachineVersion(protocolVersion, machineVersion)
 	return p.state.Err()
 }
 
 // RaiseProtocol is like Bump for the protocol version. A state that has it keeps its slot and its root.
 func (p Plane) RaiseProtocol(version int) error {
-	p.exec.RaiseProtocol(version, p.saveSlot)
+	p.offline().RaiseProtocol(version)
 	return p.state.Err()
 }
 
 // CancelRestores is like Bump, and empties the keyspaces that Restoring returns.
 func (p Plane) CancelRestores() error {
-	p.exec.CancelRestores(p.saveSlot)
+	p.offline().CancelRestores()
 	return p.state.Err()
 }
 
 // ReplaceOperators is like Bump, and lets one new operator approve a cluster that starts from the state.
 func (p Plane) ReplaceOperators(o directory.Operator) error {
-	p.exec.ReplaceOperators(o, p.saveSlot)
+	p.offline().ReplaceOperators(o)
 	return p.state.Err()
 }
 
 // EditKeyspaces is like Bump for another change of the machine's rows. If edit writes nothing,
 // the state keeps its slot and its root.
 func (p Plane) EditKeyspaces(edit func(machine.Rows)) error {
-	p.exec.EditKeyspaces(edit, p.saveSlot)
+	p.offline().EditKeyspaces(edit)
 	return p.state.Err()
 }
 
 // EditNamed is EditKeyspaces for some keyspaces, in the order of their names in the list.
 func (p Plane) EditNamed(names []string, edit func(name string, rows machine.Rows)) error {
-	p.exec.EditNamed(names, edit, p.saveSlot)
+	p.offline().EditNamed(names, edit)
 	return p.state.Err()
 }
+
+func (p Plane) offline() offline.State { return offline.New(p.exec, &p.state.State, p.saveSlot) }
 
 // saveSlot saves a slot that no group has ordered.
 func (p Plane) saveSlot() {

@@ -86,7 +86,7 @@ func (s *commits) apply(u *usage, writes []byte, second int64) {
 	}
 	call := s.c.orderedCall(s.t, &message.Request{Keyspace: u.name})
 	call.Op = writes
-	s.c.x.mending.keyspace(s.t, u.name).commitPart(s.machine, s.t.metered(u.name), call, second)
+	s.c.x.callsIn(s.t, u.name).commitPart(s.machine, s.t.metered(u.name), call, second)
 	if !u.ledger.applied {
 		u.ledger.applied, s.t.alsoChanged = true, append(s.t.alsoChanged, u.name)
 	}

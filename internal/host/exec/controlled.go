@@ -154,7 +154,7 @@ func (c *controlled) runTask(t *tracked) (changed [][]byte) {
 		return c.runRestore(t, order)
 	}
 	if order, number, ok := c.state.Split(); ok {
-		if c.x.mending.holdsSplit(t.split) {
+		if c.x.supervisor != nil && c.x.supervisor.HoldsSplit(t.split.progress()) {
 			return nil
 		}
 		return c.runSplit(t, order, number)
@@ -183,11 +183,11 @@ func (c *controlled) runTask(t *tracked) (changed [][]byte) {
 
 func (c *controlled) endSlot(t *tracked, mayEnd bool) (boundary bool) {
 	g, out := c.x.state, c.state.End(t.env, mayEnd)
-	g.summary = c.state.Summary
+	g.Summary = c.state.Summary
 	if out.Touched {
 		g.changes++
 		g.protocol, g.preparing = max(g.protocol, c.state.Policy.Protocol), c.state.Preparing(t.env)
-		g.raiseMachine(c.state.Policy.MachineVersion())
+		g.RaiseMachine(c.state.Policy.MachineVersion())
 	}
 	if out.Next != nil {
 		t.env.Control.Set([]byte{rowConfiguration}, out.Next.Encode())

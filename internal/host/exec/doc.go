@@ -56,6 +56,11 @@
 // running one does. Executor.authority picks who decides on clients, placement
 // and time: the control state, or the static options of a group that has none.
 //
+// # Offline states
+//
+// Package offline recovers and migrates a state on which no replica runs. It writes through an [Editor], has a
+// [Repair] make this package's own rows agree after a loss, and follows the replayed slots as a [Supervisor].
+//
 // # Invariants
 //
 //   - The rows, the [Record] and the results follow from the batches and the [Options] alone [I4].
@@ -63,7 +68,7 @@
 //     or on where a row is stored.
 //   - A request executes at most once, because its session and its result are rows under the
 //     state root [I3]. A refusal that another replica or group might not share is never definite.
-//   - Only Execute writes, apart from Fill, Bump and Mend on an offline state.
+//   - Only Execute writes, apart from an [Editor] of an offline state.
 //   - The work of a batch, and of the unordered reads of a round, is bounded [I9].
 //   - What a request causes in later slots is bounded (allowances.go, dueturns.go), and charged to its
 //     client key (debts.go).

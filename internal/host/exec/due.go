@@ -108,7 +108,7 @@ func (x *Executor) expireIn(t *tracked, m machine.Timed, due [][]byte) {
 		if !t.spent() && !t.hidden(keyspace, t.control) && !(t.yields && t.purges(keyspace)) && !t.commits.paused(keyspace) {
 			t.running = keyspace
 			before := t.cost
-			x.mending.keyspace(t, keyspace).expire(m, t.metered(keyspace), x.authority().deadlineTime(keyspace))
+			x.callsIn(t, keyspace).expire(m, t.metered(keyspace), x.authority().deadlineTime(keyspace))
 			t.expiring.stepped(keyspace, t.cost-before)
 			t.debts.billPayer(keyspace, t.cost-before)
 		} else {

@@ -36,7 +36,7 @@ func (reminder) Expire(rows machine.Rows, _ int64) {
 func TestATimerThatBeginsTheLogSkipsTheVersionsOfALostHistory(t *testing.T) {
 	l := newSolo(t, reminder{})
 	l.done(l.request(1, 1, "set"), "")
-	l.Bump(reminder{}, machine.Bump{To: 1000}, protocol.Newest, func() {})
+	l.bump(reminder{}, machine.Bump{To: 1000}, protocol.Newest)
 	l.Executor = New(l.Options, l.state, l.epoch) // as the nodes start after a recovery
 	l.batch()
 	if version := l.Version([]byte("space")); version != 1001 {

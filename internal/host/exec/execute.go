@@ -45,7 +45,9 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 		g.bytes, g.boundary, g.since = 0, g.Seq, g.Time
 	}
 	x.endTrail(t.trail)
-	x.mending.review(t, changed)
+	if x.supervisor != nil {
+		x.supervisor.Executed(Editor{x, t}, changed)
+	}
 	return out
 }
 
@@ -57,7 +59,7 @@ func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byt
 	g.Seq, g.History = uint64(o.Seq), o.History
 	g.Time, g.Next = max(g.Time, o.Time), wire.Digest{}
 	g.protocol = x.Protocol()
-	g.raiseMachine(x.MachineVersion())
+	g.RaiseMachine(x.MachineVersion())
 	t = x.track()
 	t.subscribers, t.debts = x.subscribers, x.beginDebts()
 	if x.tentative == nil {
@@ -122,9 +124,9 @@ func (x *Executor) admitRequest(space *scoped, q *message.Request) *session {
 
 // executeRequest runs one request at most once and answers its client.
 func (x *Executor) executeRequest(t *tracked, q *message.Request) {
-	space, damaged := t.scope(q.Keyspace, partSessions), x.mending.keyspace(t, q.Keyspace)
+	space, calls := t.scope(q.Keyspace, partSessions), x.callsIn(t, q.Keyspace)
 	s := x.admitRequest(space, q)
-	x.mending.admitted(t, damaged, q, s)
+	x.tellAdmission(t, q, s)
 	if s.verdict != verdictRun {
 		return
 	}
@@ -153,7 +155,7 @@ func (x *Executor) executeRequest(t *tracked, q *message.Request) {
 			sealed := t.sealed()
 			result = x.authority().executeCluster(t, q.Client, op)
 			t.awaitJump(sealed)
-		} else if result, status = damaged.execute(x.Machine, rows, call); status != message.Done {
+		} else if result, status = calls.execute(x.Machine, rows, call); status != message.Done {
 			message.EncodeRejected(&w, status)
 			t.auditOp(q, op, nil, status)
 			return

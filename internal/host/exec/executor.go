@@ -90,8 +90,8 @@ type Executor struct {
 	epoch directory.Epoch
 	out   Outcome // its slices are reused
 
-	tentative *tentativeRun // nil unless the state is a scratch copy
-	mending   *Mending      // nil unless an offline state has lost rows
+	tentative  *tentativeRun // nil unless the state is a scratch copy
+	supervisor Supervisor    // nil unless an offline state has lost rows
 
 	subscribers Subscribers    // see Feed; may be nil
 	source      changes.Source // see IndexReads

@@ -264,3 +264,14 @@ func (x *Executor) BlockingQuota(client auth.PublicKey, keyspace []byte) *direct
 	}
 	return nil
 }
+
+// eachKeyspace visits the users' keyspaces.
+func (t *tracked) eachKeyspace(visit func(hash wire.Digest)) {
+	for hash, found := t.nextKeyspace([]byte{spacePartition}); found; {
+		if !isInternal(hash) {
+			visit(hash)
+		}
+		_, after := t.scopeOf(hash, partMachine).bounds(nil, nil)
+		hash, found = t.nextKeyspace(after)
+	}
+}

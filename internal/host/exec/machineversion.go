@@ -36,26 +36,13 @@ func (x *Executor) CheckMachine() error {
 
 // unused reports whether the group serves no keyspace, and is not about to get any.
 func (x *Executor) unused() bool {
-	if x.state.summary == (directory.Summary{}) { // it has no control state yet
+	if x.state.Summary == (directory.Summary{}) { // it has no control state yet
 		return x.hasControl() && len(x.Founding.Ranges(x.epoch.Config.Group)) == 0
 	}
-	return x.state.summary.Served == directory.Ranges(nil).Digest() && x.Control().Orders.Move.Number == 0
+	return x.state.Summary.Served == directory.Ranges(nil).Digest() && x.Control().Orders.Move.Number == 0
 }
 
 // hasMachine reports whether the machine may be called with the version in force.
 func (x *Executor) hasMachine() bool {
 	return protocol.MachineRangeOf(x.Machine).Has(x.MachineVersion())
-}
-
-// RaiseMachineVersion brings an offline state to versions of the protocol and of the machine, in a
-// slot that no group has ordered. A state that has the machine's keeps its slot and its root.
-func (x *Executor) RaiseMachineVersion(protocolVersion, machineVersion int, save func()) {
-	g := x.state
-	if !g.raiseMachine(machineVersion) {
-		return
-	}
-	if protocolVersion > g.protocol {
-		g.protocol, g.preparing = protocolVersion, 0
-	}
-	x.endOfflineSlot(x.track(), save)
 }

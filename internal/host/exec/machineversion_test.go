@@ -12,7 +12,7 @@ import (
 func TestRecordEndsWithTheMachineVersion(t *testing.T) {
 	g := Record{Seq: 1, protocol: protocol.V6}
 	first := g.Encode()
-	g.raiseMachine(0x102)
+	g.RaiseMachine(0x102)
 	raw := g.Encode()
 	if got, err := DecodeRecord(raw); err != nil || got != g || !bytes.Equal(raw, slices.Concat(first, []byte{0, 0, 1, 2})) {
 		t.Errorf("%x decodes to %+v and %v", raw, got, err)

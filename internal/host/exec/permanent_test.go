@@ -133,7 +133,7 @@ func TestRecoveryCompactsNoPermanentKeyspace(t *testing.T) {
 		x.expect(kv.CodeOK, x.root, kv.Put{Key: []byte("a")})
 		x.expect(kv.CodeOK, []byte("k"), kv.Put{Key: []byte("a")})
 	}
-	x.Bump(kv.Machine{}, machine.Bump{By: 100, Compact: true}, protocol.Newest, func() {})
+	x.bump(kv.Machine{}, machine.Bump{By: 100, Compact: true}, protocol.Newest)
 	past := kv.Range{Interval: kv.Key([]byte("a")), Revision: 2}
 	x.expect(kv.CodeOK, x.root, past)
 	x.expect(kv.CodeCompacted, []byte("k"), past)

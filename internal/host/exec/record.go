@@ -19,7 +19,7 @@ type Record struct {
 	since    int64             // agreed time of that, or of the first slot
 	Next     wire.Digest       // of the configuration that ended the epoch with this slot, else zero
 	protocol int               // version of the next slot; stored from version 2 on
-	summary  directory.Summary // stored once the group has a control state
+	Summary  directory.Summary // stored once the group has a control state
 	Partial  bool              // a state is being installed: rows are of no one slot
 	// preparing is group.State.Preparing. It is stored unless 0, so that an older build
 	// refuses the state instead of computing other roots from it.
@@ -27,14 +27,24 @@ type Record struct {
 	machine   int // version of the machine's logic for the next slot; 0 for the first, which is not stored
 }
 
-// raiseMachine sets the version of the machine's logic, and reports whether it was lower.
-func (g *Record) raiseMachine(version int) bool {
+// RaiseMachine sets the version of the machine's logic, and reports whether it was lower.
+func (g *Record) RaiseMachine(version int) bool {
 	lower := max(1, g.machine) < version
 	if lower {
 		g.machine = version
 	}
 	return lower
 }
+
+// RaiseProtocol sets the protocol version of an offline state, unless that is as high already.
+func (g *Record) RaiseProtocol(version int) {
+	if version > g.protocol {
+		g.protocol, g.preparing = version, 0
+	}
+}
+
+// StartAt sets the agreed time of an empty offline state.
+func (g *Record) StartAt(time int64) { g.Time, g.since = time, time }
 
 // Encode returns the record as it is stored and hashed.
 func (g *Record) Encode() []byte {
@@ -49,8 +59,8 @@ func (g *Record) Encode() []byte {
 	if g.protocol > protocol.Oldest {
 		w.U16(uint16(g.protocol))
 	}
-	if g.summary != (directory.Summary{}) {
-		w.Raw(codec.Encode(&g.summary))
+	if g.Summary != (directory.Summary{}) {
+		w.Raw(codec.Encode(&g.Summary))
 	}
 	w.Bool(g.Partial)
 	if g.preparing != 0 || g.machine != 0 {
@@ -72,7 +82,7 @@ func DecodeRecord(b []byte) (g Record, err error) {
 		}
 	}
 	if r.Err() == nil && r.Left() > directory.SummarySize {
-		codec.MustDecode(r.Raw(directory.SummarySize), &g.summary)
+		codec.MustDecode(r.Raw(directory.SummarySize), &g.Summary)
 	}
 	g.Partial = r.Bool()
 	if r.Left() > 0 {

@@ -23,7 +23,7 @@ func TestGroupRecordOfAnotherVersionIsRefused(t *testing.T) {
 
 // Builds of protocol 2 accept no bytes after their own, so they refuse this record.
 func TestGroupRecordShowsAStartedUpgrade(t *testing.T) {
-	before := Record{protocol: protocol.V2, summary: directory.Summary{Served: wire.Digest{1}}}
+	before := Record{protocol: protocol.V2, Summary: directory.Summary{Served: wire.Digest{1}}}
 	during := before
 	during.preparing = protocol.V3
 	if tail, ok := bytes.CutPrefix(during.Encode(), before.Encode()); !ok || len(tail) == 0 {
@@ -38,7 +38,7 @@ func TestLaterRecordWithASummaryIsRefused(t *testing.T) {
 	x := newTable(t, 0, 0)
 	later := x.state.Record
 	later.protocol = protocol.Newest + 1
-	if _, err := DecodeRecord(later.Encode()); !errors.Is(err, protocol.ErrOtherVersion) || later.summary == (Record{}).summary {
-		t.Errorf("a record with the summary %+v gives %v", later.summary, err)
+	if _, err := DecodeRecord(later.Encode()); !errors.Is(err, protocol.ErrOtherVersion) || later.Summary == (Record{}).Summary {
+		t.Errorf("a record with the summary %+v gives %v", later.Summary, err)
 	}
 }

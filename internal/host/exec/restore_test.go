@@ -253,7 +253,7 @@ func TestRestoredPagesNeedRoomOnTheDisk(t *testing.T) {
 
 func TestRestoreOverARevisionThatHasJumpedFurther(t *testing.T) {
 	l := newRestoring(t)
-	l.Bump(kv.Machine{}, machine.Bump{By: 1 << 60}, 3, func() {})
+	l.bump(kv.Machine{}, machine.Bump{By: 1 << 60}, 3)
 	before, _ := l.kv(kv.Put{Key: []byte("extra")})
 	l.step(l.operator, l.begin, "")
 	l.load(l.pages)

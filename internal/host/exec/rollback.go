@@ -80,3 +80,30 @@ func (x *Executor) rollBack(t *tracked) (changed [][]byte) {
 	x.dropSplit(t)
 	return changed
 }
+
+func (t *tracked) bump(m machine.Bumper, hash wire.Digest, b machine.Bump, permanent directory.Permanent) {
+	rows := t.scopeOf(hash, partMachine)
+	if rows.empty() {
+		return
+	}
+	if t.has(protocol.Metering) {
+		switch u := t.usageOf(hash); {
+		case u.deleting: // a compaction would look for rows that are gone
+			rows.usage, b.Compact = u, false
+		case u.counted && u.bytes == 0: // the tombstone of a deleted keyspace, which must stay unlisted
+			b.Compact = true
+		default:
+			rows.usage, b.Compact = u, b.Compact && !permanent.Covers(u.name)
+		}
+	}
+	m.Bump(rows, b)
+}
+
+// dropSplit makes a split begin again, because its copies have missed a change.
+func (x *Executor) dropSplit(t *tracked) {
+	if control := x.env(t).Control; t.has(protocol.Splits) {
+		if _, splitting := control.Get(splitKey); splitting {
+			control.Delete(splitKey)
+		}
+	}
+}

@@ -227,7 +227,7 @@ func TestAbandonedSplitLeavesNothing(t *testing.T) {
 			cfg := *other.Config
 			other.Config, cfg.Cluster = &cfg, wire.Digest{2}
 			x.Enter(other)
-			x.Bump(kv.Machine{}, machine.Bump{By: 100, Compact: true}, 3, func() {})
+			x.bump(kv.Machine{}, machine.Bump{By: 100, Compact: true}, 3)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -344,4 +344,18 @@ func TestShardsCompactThemselves(t *testing.T) {
 	if after(4, 6); x.Due() != 0 {
 		t.Error("a shard that keeps its history needs slots")
 	}
+}
+
+func midSplit(t *testing.T) (x *table) {
+	x = newTable(t, 60, 100)
+	x.order(directory.SplitShard{Levels: 1})
+	x.midCopy()
+	x.batch()
+	return x
+}
+
+func (x *table) moveAway(keyspace []byte) {
+	o, at := x.Control().Orders, directory.Position(keyspace)
+	o.Number, o.Move = o.Number+1, directory.Move{Number: 1, Source: 1, Target: 2, Ranges: directory.Ranges{{Lo: at, Hi: at + 1}}, Stage: directory.Copying}
+	x.witness(control.TopicOrders, o.Number, &o)
 }

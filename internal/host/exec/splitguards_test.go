@@ -126,44 +126,9 @@ type shardless struct{ kv.Machine }
 func (shardless) Shard(machine.Rows) (machine.Shard, bool) { return nil, false }
 
 func TestSplitEndsWhenItsKeyspaceIsNoShardAnyMore(t *testing.T) {
-	x, _ := midSplit(t)
+	x := midSplit(t)
 	x.Machine = shardless{}
 	if x.finish(); x.splitting() || x.keyspaces() != 1 || x.Splits().Abandoned != 1 {
 		t.Errorf("%d keyspaces are left after %+v", x.keyspaces(), x.Splits())
-	}
-}
-
-func TestOfflineEditOfCopiedRowsReachesTheLeaves(t *testing.T) {
-	x, _ := midSplit(t)
-	slot, key := x.state.Seq, []byte("key0")
-	if x.EditKeyspaces(func(machine.Rows) {}, func() {}); x.state.Seq != slot || x.progress().stage != stageCopying {
-		t.Fatal("an edit that writes nothing has changed the state")
-	}
-	x.EditKeyspaces(func(rows machine.Rows) {
-		if rows.(*scoped).usage.hash == sha256.Sum256(x.root) {
-			x.Machine.Execute(rows, machine.Call{Op: kv.Put{Key: key, Value: []byte("edited")}.Encode(), Protocol: x.Protocol()})
-		}
-	}, func() {})
-	x.requireValue(x.root, string(key), "edited")
-	if x.finish(); x.keyspaces() != 3 {
-		t.Fatalf("the split has left %d keyspaces", x.keyspaces())
-	}
-	x.requireValue(x.leaves(x.root)[x.header.Side(key)], string(key), "edited")
-}
-
-func TestBumpDuringASplitReachesTheLeaves(t *testing.T) {
-	const bump = 1000
-	x, _ := midSplit(t)
-	x.Bump(kv.Machine{}, machine.Bump{By: bump}, x.Protocol(), func() {})
-	if x.progress().task != 0 {
-		t.Error("the split goes on with copies from before the bump")
-	}
-	if x.finish(); x.keyspaces() != 3 {
-		t.Fatalf("the split has left %d keyspaces", x.keyspaces())
-	}
-	for _, leaf := range x.leaves(x.root) {
-		if r := x.expect(kv.CodeOK, leaf, countAll); r.Revision < bump {
-			t.Errorf("%s is at revision %d", leaf, r.Revision)
-		}
 	}
 }

@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
@@ -58,5 +59,15 @@ func TestRestoreStepMustBeWholeAndOfTheVersion(t *testing.T) {
 		if op, _ := decodeRestore(1, c.raw, c.version); (op != nil) != c.want {
 			t.Errorf("%s: got %+v", name, op)
 		}
+	}
+}
+
+func (x *table) fillBeyondADeletionStep(keyspace []byte) {
+	for first := 0; first < DeleteRows+100; first += 100 {
+		var txn kv.Txn
+		for i := range 100 {
+			txn.Then = append(txn.Then, kv.Put{Key: fmt.Append(nil, first+i)})
+		}
+		x.expect(kv.CodeOK, keyspace, txn)
 	}
 }

@@ -81,7 +81,7 @@ func TestTentativeCallsNoMachineThatLacksTheVersion(t *testing.T) {
 		expiries := 0
 		l := newSolo(t, overdue{expiries: &expiries})
 		l.done(l.request(1, 1, "a"), "a")
-		l.state.raiseMachine(version)
+		l.state.RaiseMachine(version)
 		l.wall, expiries = l.wall+1000, 0
 		if replies := l.tentative(l.request(1, 2, "b")); (len(replies) > 0) != want || (expiries > 0) != want {
 			t.Errorf("version %d has %d tentative replies and %d calls of Expire", version, len(replies), expiries)

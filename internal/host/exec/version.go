@@ -10,12 +10,3 @@ func (x *Executor) Has(f protocol.Feature) bool { return protocol.Has(x.Protocol
 
 // has reports whether the batch has a feature. A slot that upgrades the group keeps the older version.
 func (t *tracked) has(f protocol.Feature) bool { return protocol.Has(t.version, f) }
-
-// RaiseProtocol brings an offline state to a protocol version, in a slot that no group has ordered.
-// A state that has the version, or no slot yet, keeps its slot and its root.
-func (x *Executor) RaiseProtocol(version int, save func()) {
-	if g := x.state; g.Seq > 0 && x.Protocol() < version {
-		g.protocol, g.preparing = version, 0
-		x.endOfflineSlot(x.track(), save)
-	}
-}

@@ -18,7 +18,7 @@ const protocolDir = "internal/cluster/protocol"
 // cluster that nodes serve.
 var readsOldVersions = []string{
 	// These execute, so they replay old logs and repeat the reads of old receipts.
-	"kv", "service", "internal/host/exec", "internal/state", "internal/server/fingerprint",
+	"kv", "service", "internal/host/exec", "internal/host/offline", "internal/state", "internal/server/fingerprint",
 	protocolDir, "internal/cluster/control", "internal/cluster/directory", "internal/cluster/group",
 	// These open what an older release has stored.
 	"internal/cluster/files", "node/internal/datadir", "node/internal/recovery", "client/receipt.go",

@@ -35,7 +35,7 @@ var layers = [][]string{
 }
 
 // free rooms stand outside the rows, and serve tests.
-var free = []string{"internal/test/allocs", "internal/test/arch", "internal/test/bubble", "internal/test/codectest", "internal/test/compat", "internal/test/deploycheck", "internal/test/localreads", "internal/test/modules", "internal/test/mutate", "internal/test/mutation", "internal/test/overlay", "internal/test/platform", "internal/test/readfault", "internal/test/reference", "internal/test/syncs", "internal/test/testcluster", "internal/test/testenv", "internal/test/thief", "internal/test/wholesystem"}
+var free = []string{"internal/test/allocs", "internal/test/arch", "internal/test/bubble", "internal/test/codectest", "internal/test/compat", "internal/test/deploycheck", "internal/test/exectest", "internal/test/localreads", "internal/test/modules", "internal/test/mutate", "internal/test/mutation", "internal/test/overlay", "internal/test/platform", "internal/test/readfault", "internal/test/reference", "internal/test/syncs", "internal/test/testcluster", "internal/test/testenv", "internal/test/thief", "internal/test/wholesystem"}
 
 // ungrouped are the rooms directly below internal that have packages below them.
 var ungrouped = []string{"host", "pbft"}

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/loss"
 )
@@ -75,7 +74,7 @@ func recounted(k *loss.Keyspace, key []byte, s session) *session {
 }
 
 func sortedClients[V int | bool](m map[auth.PublicKey]V) []auth.PublicKey {
-	return slices.SortedFunc(maps.Keys(m), func(a, b auth.PublicKey) int { return compareDigests(wire.Digest(a), wire.Digest(b)) })
+	return slices.SortedFunc(maps.Keys(m), func(a, b auth.PublicKey) int { return bytes.Compare(a[:], b[:]) })
 }
 
 // end expires all sessions of the clients that have lost a row, and reports whether there may be any.
