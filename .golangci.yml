@@ -153,7 +153,7 @@ linters:
           internal/cluster/files/(genesis|genesis_test|key|recovered|recovered_test)|\
           internal/cluster/placement/(change|configuration|doc|fuzz_test|placement_test)|\
           internal/host/(attacks_test|behind_test|bench_test|carry|certificates_test|checkpoint|checkpoint_test|diskerror_test|doc|epoch|epoch_test|evidence|evidence_test|flood_test|fuzz_test|handover_test|held|host|host_test|install|keys_test|late_test|read_test|receive|remains|remains_test|retire|serve|serve_test|starve_test|transfer|trees_test|wanted_test|watch)|\
-          internal/host/exec/(cost_test|due|execute|read|rows|session)|\
+          internal/host/exec/(cost_test|due|execute|rows|session)|\
           internal/lab/live/(attackers|attacks|history|kills|ledger|live_test|load|plot|proc_linux|proc_other|profiles|soak)|\
           internal/lab/proxy/(proxy)|\
           internal/lab/testbed/(process)|\

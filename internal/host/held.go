@@ -22,7 +22,7 @@ func (h *Host) Held(tell func(what string, have, most int)) {
 	h.subscriptions.hub.Held(tell)
 	tell("bytes of waiting indexed reads", h.reads.queue.bytes.Total(), readQueueBytes)
 	tell("views of long reads", len(h.reads.running), h.reads.workers)
-	tell("bytes of the read index", h.exec.IndexBytes(), readindex.MaxBytes)
+	tell("bytes of the read index", h.reader.IndexBytes(), readindex.MaxBytes)
 	tell("questions for a state", len(h.serving.queue), servePerPeer*(len(h.cfg.Members)+guests))
 }
 

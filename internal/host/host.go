@@ -5,12 +5,12 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
@@ -128,6 +128,7 @@ type Host struct {
 
 	state     *localState
 	exec      *exec.Executor
+	reader    *reads.Server
 	barrier   syncBarrier
 	epochs    epochChain
 	notices   noticeLimiter
@@ -253,30 +254,10 @@ func (h *Host) openState(rec Recovery, disk *onDisk, lost bool) error {
 	return h.state.open(o, h.state.checkpoints.stable)
 }
 
-// newHost joins the parts of a Host.
-func newHost(o Options, rec Recovery, disk *onDisk) *Host {
-	h := &Host{o: o, boot: rec.Boot, state: disk.state, exec: disk.executor(&o), epochs: disk.epochs,
-		endpoint: endpoint{cfg: o.Config, outbox: o.Outbox, onEvent: o.Event},
-		barrier:  syncBarrier{log: o.Log, synced: rec.Next - 1, last: rec.Next - 1}}
-	h.state.hashed, h.renews = h.hashed, h.exec.Renews
-	h.stateSync = stateSync{at: &h.endpoint, state: h.state, boot: rec.Boot, preempt: h.enter, basic: o.Founding == nil, copies: new(flow.Copies)}
-	if !h.stateSync.basic {
-		h.state.owner = o.Signer.Public()
-	}
-	h.serving = serving{at: &h.endpoint, state: h.state, sync: &h.stateSync, copies: h.stateSync.copies}
-	h.prover = prover{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, deferral: &h.deferral}
-	h.backlog = backlog{at: &h.endpoint, state: h.state, exec: h.exec}
-	h.watchers = watchers{at: &h.endpoint, state: h.state, exec: h.exec}
-	h.subscriptions = newSubscriptions(&h.endpoint, h.state, h.exec, o.Changes)
-	h.reads = indexedReads{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, workers: 1}
-	h.exec.IndexReads(o.Changes)
-	return h
-}
-
 // Begin opens a round.
 func (h *Host) Begin(now message.Ticks, wall int64) {
 	h.now, h.wall = now, wall
-	h.exec.BeginRound()
+	h.reader.BeginRound()
 	h.backlog.beginRound()
 	h.subscriptions.beginRound(h.stateSync.wanted != nil)
 	if s := h.exec.Control(); s != nil && h.replica != nil {

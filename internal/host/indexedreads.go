@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
@@ -27,10 +28,11 @@ const (
 // A waiting read holds nothing but its own bytes. A long one gets its view of the state only when a worker is
 // free, and loses it when the answer is built. So no client can pin memory or disk space by reading slowly.
 type indexedReads struct {
-	at    *endpoint
-	state *localState
-	sync  *stateSync
-	exec  *exec.Executor
+	at     *endpoint
+	state  *localState
+	sync   *stateSync
+	exec   *exec.Executor
+	reader *reads.Server
 
 	queue   readQueue
 	running []*runningRead          // at most workers
@@ -39,7 +41,7 @@ type indexedReads struct {
 }
 
 type runningRead struct {
-	*exec.IndexedRead
+	*reads.IndexedRead
 	queuedRead
 }
 
@@ -102,7 +104,7 @@ func (s *indexedReads) serve() {
 }
 
 func (s *indexedReads) answer(q queuedRead) {
-	r, self := &runningRead{s.exec.BeginIndexed(q.Reading, q.point, s.at.self), q}, s.at.self
+	r, self := &runningRead{s.reader.BeginIndexed(q.Reading, q.point, s.at.self), q}, s.at.self
 	s.at.refuse(q.Client, q.Read.Nonce, q.Read.Keyspace, r.Reason)
 	var frame *wire.Frame
 	work := func() {

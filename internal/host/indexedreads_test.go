@@ -86,7 +86,7 @@ func TestIndexedReadsEqualThePlainReadsOfTheirSlot(t *testing.T) {
 	for range 300 {
 		switch at := random.IntN(2) * random.IntN(120); random.IntN(20) {
 		case 0:
-			r.run(kv.Compact{Revision: int64(r.host.exec.Version([]byte("space")))})
+			r.run(kv.Compact{Revision: int64(r.host.reader.Version([]byte("space")))})
 		case 1, 2, 3:
 			r.run(kv.DeleteRange{Interval: kv.Interval{Key: numberedKey(at), End: numberedKey(at + 2)}})
 		default:
@@ -156,7 +156,7 @@ func TestManyLargeValuesAreReadOnlyInAWorker(t *testing.T) {
 func TestLaterWritesDoNotMoveTheEndOfAPage(t *testing.T) {
 	r := newIndexedReader(t)
 	r.fill(16_500)
-	op := kv.Range{Interval: numberedKeys, CountOnly: true, Part: true, Revision: int64(r.host.exec.Version([]byte("space")))}
+	op := kv.Range{Interval: numberedKeys, CountOnly: true, Part: true, Revision: int64(r.host.reader.Version([]byte("space")))}
 	before := r.rangeIn(r.send(op, &message.ReadPoint{Long: true}))
 	r.fill(100)
 	if after := r.rangeIn(r.send(op, &message.ReadPoint{Long: true})); !reflect.DeepEqual(before, after) || !bytes.Equal(after.Rest, numberedKey(int(after.Count))) {

@@ -25,7 +25,7 @@ func (p Plane) Transactions() twophase.Counts { return p.exec.Transactions() }
 // OldestLock returns for how many milliseconds before now a transaction has held locks, or 0.
 // It searches a bounded number of keyspaces and transactions.
 func (p Plane) OldestLock(now int64) int64 {
-	if locks := p.exec.Locks(now); len(locks) > 0 {
+	if locks := p.reader.Locks(now); len(locks) > 0 {
 		return locks[0].AgeMillis
 	}
 	return 0
@@ -34,7 +34,7 @@ func (p Plane) OldestLock(now int64) int64 {
 // ListLocks answers a control.GetLocks, or returns nil if reads have used up this round. owner
 // gives a keyspace's group.
 func (p Plane) ListLocks(asker auth.PublicKey, owner func(keyspace []byte) uint64) control.Message {
-	list, busy := p.exec.ListLocks(asker, p.h.wall, owner)
+	list, busy := p.reader.ListLocks(asker, p.h.wall, owner)
 	if busy {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host/exec"
 	"github.com/tagma-db/tagma/internal/host/offline"
+	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/attribution"
@@ -21,18 +22,18 @@ import (
 // The Plane of a Remains is Retired, and has no part in serving: do not call Prove,
 // ShareCopies, SetWall, SetRoundTrip or SetMinViewTimeout on it.
 type Plane struct {
-	state *localState
-	exec  *exec.Executor
-	h     *Host // nil for a Remains
+	state  *localState
+	exec   *exec.Executor
+	reader *reads.Server
+	h      *Host // nil for a Remains
 }
 
 // Plane returns the host's Plane.
-func (h *Host) Plane() Plane { return Plane{h.state, h.exec, h} }
+func (h *Host) Plane() Plane { return Plane{h.state, h.exec, h.reader, h} }
 
 // Plane gives Tagma's recovery tools access to the state. It is not meant for applications.
 func (r *Remains) Plane() Plane {
-	r.exec.BeginRound() // nothing else renews its budget for reads
-	return Plane{state: r.state, exec: r.exec}
+	return Plane{state: r.state, exec: r.exec, reader: reads.New(r.exec, nil)} // with a fresh budget, as it has no rounds
 }
 
 // State returns the executed control state, or nil.

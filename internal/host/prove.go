@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/attribution"
@@ -72,11 +73,12 @@ func (p Plane) Prove(client auth.PublicKey, nonce uint64, q *control.Query, know
 
 // prover answers verified reads from the newest certified checkpoint.
 type prover struct {
-	at    *endpoint
-	state *localState
-	sync  *stateSync
-	exec  *exec.Executor
-	queue proofQueue
+	at     *endpoint
+	state  *localState
+	sync   *stateSync
+	exec   *exec.Executor
+	reader *reads.Server
+	queue  proofQueue
 
 	deferral *deferral
 }
@@ -157,9 +159,9 @@ func (p *prover) certified() *checkpoint {
 // refusal applies the placement, policy and access rules of the newest executed state.
 func (p *prover) refusal(q *control.Query) *control.Proof {
 	s := p.exec.Control()
-	_, reads := p.exec.Machine.(machine.Reader)
+	_, readable := p.exec.Machine.(machine.Reader)
 	switch {
-	case !reads:
+	case !readable:
 		return &control.Proof{Status: control.ProofUnsupported}
 	case !p.exec.Serves(q.Keyspace) || p.at.retired || p.exec.CheckMachine() != nil:
 		return &control.Proof{Status: control.ProofNotServed}
@@ -169,7 +171,7 @@ func (p *prover) refusal(q *control.Query) *control.Proof {
 	if status := q.Permit(s.Policy, q.Principal); status != control.Proven {
 		return &control.Proof{Status: status}
 	}
-	refusal, cost := p.exec.GuardProof(q)
+	refusal, cost := p.reader.GuardProof(q)
 	p.queue.debt += cost
 	return refusal
 }
@@ -178,7 +180,7 @@ func (p *prover) start(r proofRequest, concurrent bool) {
 	m, v, stable := p.exec.Machine.(machine.Reader), p.certified().version, p.state.checkpoints.certificate
 	x := directory.Certificate{Epoch: stable.Frames()[0].Epoch, Stable: stable.Encode()}
 	controlRows := exec.MachinePrefix(pbft.ClusterKeyspace)
-	newest := p.exec.Version(r.Keyspace)
+	newest := p.reader.Version(r.Keyspace)
 	var read *proof.Recording
 	var answer *control.Proof
 	record := func() { read = proof.Record(m, v, x, group.ServedAt(v.Get, controlRows), r.Query) }

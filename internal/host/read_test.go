@@ -10,7 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
@@ -135,7 +135,7 @@ func TestReadsOfARoundAreBounded(t *testing.T) {
 	l.machine = peeker{}
 	l.open(false)
 	prefix := rowKey("")
-	for i := range exec.MaxReadCost/2 + 1 {
+	for i := range reads.MaxCost/2 + 1 {
 		l.host.state.Rows.Write(engine.Set, fmt.Appendf(bytes.Clone(prefix), "%08d", i), nil)
 	}
 	for _, op := range []string{"scan", "back"} {
@@ -147,7 +147,7 @@ func TestReadsOfARoundAreBounded(t *testing.T) {
 			t.Fatalf("the next round: %+v", a)
 		}
 	}
-	l.host.state.Rows.Write(engine.Set, append(bytes.Clone(prefix), "large"...), make([]byte, 64*exec.MaxReadCost/2))
+	l.host.state.Rows.Write(engine.Set, append(bytes.Clone(prefix), "large"...), make([]byte, 64*reads.MaxCost/2))
 	if a := l.peek("scan", "get"); a[0].Kind != message.ReadRefused || a[1].Kind != message.ReadRetry {
 		t.Fatalf("I7: %v %v", a[0].Kind, a[1].Kind)
 	}

@@ -53,6 +53,7 @@ func (h *Host) execute(o *pbft.Ordered) {
 		return
 	}
 	out := h.exec.Execute(o)
+	h.reader.Executed(&out.Report)
 	h.fast.executed(h.now, o)
 	h.backlog.executed(o, out)
 	for i := range out.Replies {
@@ -140,12 +141,12 @@ func (h *Host) answerRead(d *pbft.DueRead) {
 	}
 	if read, point, ok := d.Read.CutPoint(); ok {
 		d = &pbft.DueRead{Reading: pbft.Reading{Client: d.Client, Read: read}, Late: d.Late}
-		if h.exec.IndexesReads() && !d.Late { // another machine answers it as a plain read
+		if h.reader.IndexesReads() && !d.Late { // another machine answers it as a plain read
 			h.reads.add(d.Reading, point)
 			return
 		}
 	}
-	a, reason := h.exec.Read(d, h.self)
+	a, reason := h.reader.Read(d, h.self)
 	h.refuse(d.Client, d.Read.Nonce, d.Read.Keyspace, reason)
 	if h.state.Rows.Err() != nil {
 		return // made from rows that could not be read (D6)
@@ -187,10 +188,10 @@ func (h *Host) spaceReport(client auth.PublicKey, op []byte) []byte {
 		}
 	}
 	if keyspace, ok := bytes.CutPrefix(op, []byte(control.PermanentQuery)); ok && h.replica != nil {
-		return h.exec.Permanence(client, keyspace)
+		return h.reader.Permanence(client, keyspace)
 	}
 	if keyspace, ok := bytes.CutPrefix(op, []byte(control.DefragQuery)); ok && h.replica != nil {
-		if _, allowed := h.exec.Usage(client, keyspace); allowed {
+		if _, allowed := h.reader.Usage(client, keyspace); allowed {
 			return h.defrag.outcome(sha256.Sum256(keyspace))
 		}
 	}
@@ -198,10 +199,12 @@ func (h *Host) spaceReport(client auth.PublicKey, op []byte) []byte {
 	if !ok || h.replica == nil {
 		return nil
 	}
-	report, ok := h.exec.Usage(client, keyspace)
+	report, ok := h.reader.Usage(client, keyspace)
 	if !ok {
 		return nil
 	}
-	report.Defragmenting, report.View = h.defrag.includes(sha256.Sum256(keyspace)), int64(h.replica.View())
+	hash := sha256.Sum256(keyspace)
+	report.DiskBytes = h.state.Rows.DiskBytes(hash)
+	report.Defragmenting, report.View = h.defrag.includes(hash), int64(h.replica.View())
 	return report.Encode()
 }

@@ -51,5 +51,5 @@ func (p Plane) Serve(cfg *message.Config, seat int, f *wire.Frame) *wire.Frame {
 // ListKeyspaces returns an encoded control.KeyspacePage of the executed state, or nil if the
 // key gets none. busy says that reads have used up this round.
 func (p Plane) ListKeyspaces(asker auth.PublicKey, from wire.Digest) (page []byte, busy bool) {
-	return p.exec.ListKeyspaces(asker, from)
+	return p.reader.ListKeyspaces(asker, from)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/changes"
@@ -23,7 +24,7 @@ const (
 // subscriptions connects a subscription.Hub to its replica. Unless the host has Options.Changes or
 // a machine.Publisher, the hub stays empty, and the machine answers a subscriber's requests as it does any malformed read.
 type subscriptions struct {
-	exec.SubscriptionReads
+	reads.Subscriptions
 	at      *endpoint
 	state   *localState
 	exec    *exec.Executor
@@ -34,11 +35,12 @@ type subscriptions struct {
 	linked func(client auth.PublicKey, nonce uint64) bool // see SetSubscriberLinks; may be nil
 }
 
-func newSubscriptions(at *endpoint, state *localState, x *exec.Executor, source changes.Source) *subscriptions {
+func newSubscriptions(at *endpoint, state *localState, x *exec.Executor, r *reads.Server,
+	source changes.Source) *subscriptions {
 	if source == nil {
 		source = events.SourceOf(x.Machine)
 	}
-	s := &subscriptions{SubscriptionReads: x.SubscriptionReads(source), at: at, state: state, exec: x, enabled: source != nil}
+	s := &subscriptions{Subscriptions: r.Subscriptions(source), at: at, state: state, exec: x, enabled: source != nil}
 	s.hub = subscription.NewHub(s, source)
 	x.Feed(s.hub)
 	return s

@@ -27,7 +27,7 @@ func subscribable(t *testing.T, prepare func(*lone)) (*lone, func(kv.Op) kv.Resu
 // opening asks the replica to be the sender of a prefix, with previous values.
 func (l *lone) opening(nonce uint64, prefix string) *message.Read {
 	keys := kv.Prefix([]byte(prefix))
-	revision := int64(l.host.exec.Version([]byte("space")))
+	revision := int64(l.host.reader.Version([]byte("space")))
 	q := subscription.Request{Serial: 1, Role: subscription.Sender, Verified: revision, Open: &subscription.Opening{
 		Op: kv.Changes{PrevKV: true}.Encode(), Ranges: []changes.Span{changes.SpanOf(keys.Key, keys.End)}, Window: subscription.MaxWindow}}
 	return q.Read(nonce, []byte("space"))

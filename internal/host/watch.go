@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/trail"
@@ -14,9 +15,10 @@ import (
 
 // watchers are the watches that wait at a replica.
 type watchers struct {
-	at    *endpoint
-	state *localState
-	exec  *exec.Executor
+	at     *endpoint
+	state  *localState
+	exec   *exec.Executor
+	reader *reads.Server
 	watchList
 }
 
@@ -43,7 +45,7 @@ func (ws *watchers) version(keyspace []byte) uint64 {
 	if ws.state.Partial || ws.exec.Deleting(keyspace) {
 		return 0
 	}
-	return ws.exec.Version(keyspace)
+	return ws.reader.Version(keyspace)
 }
 
 // tell answers those who wait for a keyspace that is beyond their version.

@@ -4,6 +4,12 @@ import (
 	"crypto/sha256"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/pbft"
+	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -11,7 +17,8 @@ import (
 // Above has the functions of the packages above exec that some of its tests need beside its internals.
 // Those tests cannot import them, so link_test.go fills this in.
 var Above struct {
-	Bump func(*Executor, *State, machine.Bumper, machine.Bump, int)
+	Bump  func(*Executor, *State, machine.Bumper, machine.Bump, int)
+	Reads func(*Executor) Reads
 	// Lose deletes the rows that have one of some prefixes after scope, and mends the state.
 	Lose func(t *testing.T, x *Executor, s *State, scope []byte, prefixes ...string) Mending
 }
@@ -30,3 +37,15 @@ func (l *solo) lose(keyspace []byte, part byte, prefixes ...string) Mending {
 	l.t.Helper()
 	return Above.Lose(l.t, l.Executor, l.state, prefixOf(sha256.Sum256(keyspace), part), prefixes...)
 }
+
+// Reads is a reads.Server of a kv.Machine, with its subscriptions.
+type Reads interface {
+	Read(*pbft.DueRead, int) (message.ReadAnswer, control.Reason)
+	GuardProof(*control.Query) (*control.Proof, int)
+	Usage(auth.PublicKey, []byte) (control.UsageReport, bool)
+	ListKeyspaces(auth.PublicKey, wire.Digest) ([]byte, bool)
+	Authorize(auth.PublicKey, []byte, []byte, []changes.Span, bool) (changes.Grant, changes.Head, int, bool)
+}
+
+// reads begins a round.
+func (l *solo) reads() Reads { return Above.Reads(l.Executor) }

@@ -43,8 +43,6 @@ type authority interface {
 	newCall(keyspace []byte, client auth.PublicKey, version int) machine.Call
 	// orderedCall returns the call of a request in the current slot.
 	orderedCall(t *tracked, q *message.Request) machine.Call
-	// readCluster answers a read of the cluster keyspace.
-	readCluster(d *pbft.DueRead, items []message.ReadItem)
 
 	// beginSlot precedes all else in a slot.
 	beginSlot(t *tracked)
@@ -101,6 +99,11 @@ func (x *Executor) Listed(client auth.PublicKey) bool { return x.authority().lis
 // FenceRead says why a client may not read or watch a keyspace here now.
 func (x *Executor) FenceRead(client auth.PublicKey, keyspace []byte) control.Reason {
 	return x.authority().fenceRead(client, keyspace)
+}
+
+// NewCall returns the call of the machine for an unordered read, without its operation.
+func (x *Executor) NewCall(keyspace []byte, client auth.PublicKey) machine.Call {
+	return x.authority().newCall(keyspace, client, x.Protocol())
 }
 
 // SeesAllData reports whether a key may be shown the data of every keyspace.

@@ -71,7 +71,7 @@ func TestAPartActsAndAnswersLikeAnOrdinaryTransaction(t *testing.T) {
 	x, r, plain := newTable(t, 0, 0), rand.New(rand.NewPCG(1, 2)), []byte("plain")
 	for range 300 {
 		op := kv.Txn{Compares: []kv.Compare{kv.Absent([]byte{byte(r.IntN(6))})}, Then: randomBranch(r), Else: randomBranch(r)}
-		before := x.Version(plain)
+		before := x.version(plain)
 		want := x.expect(kv.CodeOK, plain, op).Reply.(kv.TxnReply)
 		for _, reply := range want.Replies {
 			if found, _ := reply.(kv.RangeReply); len(found.KVs) > 0 && found.KVs[0].Mod > int64(before) {
@@ -124,8 +124,7 @@ func TestWhatWaitsForALock(t *testing.T) {
 		if _, answered := x.try(left, op); answered == waits {
 			t.Errorf("I21: %+v is answered: %t", op, answered)
 		}
-		x.BeginRound()
-		a, _ := x.Read(&pbft.DueRead{Reading: pbft.Reading{Client: x.client.Public(), Read: &message.Read{Keyspace: left, Ops: [][]byte{op.Encode()}}}}, 0)
+		a, _ := x.reads().Read(&pbft.DueRead{Reading: pbft.Reading{Client: x.client.Public(), Read: &message.Read{Keyspace: left, Ops: [][]byte{op.Encode()}}}}, 0)
 		if kv.ReadOnly(op) && (a.Items[0].Kind == message.ReadRetry) != waits {
 			t.Errorf("I21: unordered, %+v is answered with kind %d", op, a.Items[0].Kind)
 		}
@@ -328,7 +327,7 @@ func TestPauseStopsEveryChangeOfTheRevision(t *testing.T) {
 	revision := x.expect(kv.CodeOK, left, kv.Pause{Token: 1}).Revision
 	x.wall += 1000
 	for _, op := range []kv.Op{kv.Revoke{ID: 2}, puts("k", "")} {
-		if _, answered := x.try(left, op); answered || x.Version(left) != uint64(revision) {
+		if _, answered := x.try(left, op); answered || x.version(left) != uint64(revision) {
 			t.Errorf("%T runs during a pause, or a lease expires", op)
 		}
 	}
@@ -336,7 +335,7 @@ func TestPauseStopsEveryChangeOfTheRevision(t *testing.T) {
 		t.Errorf("at %d, with 1 s of a pause left, the group wants a slot at %d", x.wall, due)
 	}
 	x.expect(kv.CodeOK, left, kv.Pause{Token: 1, Resume: true})
-	if x.finish(); x.Version(left) != uint64(revision)+1 {
+	if x.finish(); x.version(left) != uint64(revision)+1 {
 		t.Error("the lease does not expire after the pause")
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/machine"
@@ -97,17 +96,6 @@ func (c *controlled) orderedCall(t *tracked, q *message.Request) machine.Call {
 	call.Seq, call.Time = c.x.state.Seq+c.state.SeqOffset, c.state.CallTime(q.Keyspace, c.x.state.Time)
 	call.LeaseLag = call.Time - c.deadlineTime(q.Keyspace)
 	return call
-}
-
-func (c *controlled) readCluster(d *pbft.DueRead, items []message.ReadItem) {
-	for i, op := range d.Read.Ops {
-		items[i].Kind = message.ReadRefused
-		if result := c.state.Read(op); result != nil {
-			items[i] = message.ReadItem{Digest: message.ResultDigest(result), Full: true, Result: result}
-		} else if i == 0 {
-			items[i] = c.readListing(d.Client, op)
-		}
-	}
 }
 
 func (c *controlled) beginSlot(t *tracked) {

@@ -193,20 +193,18 @@ func TestLeasesWithManyKeysEndAtOnce(t *testing.T) {
 	}
 }
 
-// Costs decide replicated results and bound reads, so borrowing must not change them.
+// Costs decide replicated results, so borrowing must not change them.
 func TestBorrowCostsWhatGetDoes(t *testing.T) {
 	p, value := newPriced(t), bytes.Repeat([]byte("v"), 1000)
 	p.rows.Set([]byte("row"), value)
-	rows, budget := &readOnly{scoped: p.rows}, 0
-	rows.budget = &budget
 	for key, want := range map[string][]byte{"row": value, "absent": nil} {
-		p.cost, budget = 0, 0
-		rows.Get([]byte(key))
-		cost, paid := p.cost, budget
-		p.cost, budget = 0, 0
-		got, ok := rows.Borrow([]byte(key))
-		if !bytes.Equal(got, want) || ok != (want != nil) || p.cost != cost || budget != paid {
-			t.Errorf("%s: %d bytes cost %d and leave a budget of %d, want %d and %d", key, len(got), p.cost, budget, cost, paid)
+		p.cost = 0
+		p.rows.Get([]byte(key))
+		cost := p.cost
+		p.cost = 0
+		got, ok := p.rows.Borrow([]byte(key))
+		if !bytes.Equal(got, want) || ok != (want != nil) || p.cost != cost {
+			t.Errorf("%s: %d bytes cost %d, want %d", key, len(got), p.cost, cost)
 		}
 	}
 }

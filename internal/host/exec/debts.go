@@ -70,7 +70,7 @@ func (d *debts) of(client auth.PublicKey) *debt {
 }
 
 // add leaves out what a plain operation may cost, which the request has paid in advance.
-func (d *debt) add(units int) { d.units = min(d.units+extraWork(units, 1, 0), maxDebt) }
+func (d *debt) add(units int) { d.units = min(d.units+ExtraWork(units, 1, 0), maxDebt) }
 
 func (d *debts) bill(client auth.PublicKey, units int) {
 	if d != nil {

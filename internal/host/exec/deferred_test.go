@@ -157,7 +157,7 @@ var deferredWork = map[string]func(*table){
 	},
 	"compaction": func(x *table) {
 		x.putMany(x.root, 32, 0)
-		x.expect(kv.CodeOK, x.root, kv.Compact{Revision: int64(x.Version(x.root))})
+		x.expect(kv.CodeOK, x.root, kv.Compact{Revision: int64(x.version(x.root))})
 	},
 	"history of a shard": func(x *table) {
 		x.Sessions.Expiry *= 100 // the history lasts for hours

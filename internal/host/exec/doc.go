@@ -2,7 +2,7 @@
 //
 // An [Executor] takes a batch and returns an [Outcome]: the replies, the keyspaces that
 // changed, and whether the state needs a checkpoint. It also answers questions about the
-// executed state, such as unordered reads and whether a request may be ordered. It has no
+// executed state, such as whether a request may be ordered. It has no
 // replica, log, outbox or clock, and does not hash, save or transfer the [State]. Package
 // host does that, for a running replica and for one that is replayed offline.
 //
@@ -28,8 +28,7 @@
 // Execution is metered in cost units rather than time, so that all replicas stop at the same point. rows.go has the
 // prices, and a machine charges other work with machine.Pay. Once a batch has reached its limit, its remaining requests
 // are deferred to a later batch. Once a request has reached its own (work.go), its remaining operations are left out,
-// and the client resubmits them. Unordered reads have a budget in each round, and one that alone exceeds it is ordered
-// (read.go). A long indexed read moves to a worker (indexed.go).
+// and the client resubmits them.
 //
 // # Deferred work
 //
@@ -56,7 +55,9 @@
 // running one does. Executor.authority picks who decides on clients, placement
 // and time: the control state, or the static options of a group that has none.
 //
-// # Offline states
+// # The packages above
+//
+// Package reads answers unordered reads. It gets [ReadOnly] rows, and the [Report] of each slot.
 //
 // Package offline recovers and migrates a state on which no replica runs. It writes through an [Editor], has a
 // [Repair] make this package's own rows agree after a loss, and follows the replayed slots as a [Supervisor].
@@ -69,7 +70,7 @@
 //   - A request executes at most once, because its session and its result are rows under the
 //     state root [I3]. A refusal that another replica or group might not share is never definite.
 //   - Only Execute writes, apart from an [Editor] of an offline state.
-//   - The work of a batch, and of the unordered reads of a round, is bounded [I9].
+//   - The work of a batch is bounded [I9].
 //   - What a request causes in later slots is bounded (allowances.go, dueturns.go), and charged to its
 //     client key (debts.go).
 //   - A released version never changes. Its results, costs and refusal texts are all replicated.

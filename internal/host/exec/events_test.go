@@ -2,13 +2,11 @@ package exec
 
 import (
 	"bytes"
-	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/bulletin"
 	"github.com/tagma-db/tagma/internal/pbft/message"
-	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/events"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -39,7 +37,7 @@ func TestATimerThatBeginsTheLogSkipsTheVersionsOfALostHistory(t *testing.T) {
 	l.bump(reminder{}, machine.Bump{To: 1000}, protocol.Newest)
 	l.Executor = New(l.Options, l.state, l.epoch) // as the nodes start after a recovery
 	l.batch()
-	if version := l.Version([]byte("space")); version != 1001 {
+	if version := l.version([]byte("space")); version != 1001 {
 		t.Errorf("the first write has version %d", version)
 	}
 }
@@ -86,36 +84,6 @@ func TestOrderedReadsOfEventsAreFrozen(t *testing.T) {
 		}
 	}
 }
-
-func TestAFollowerPaysForWhatItsOpeningReads(t *testing.T) {
-	l := newSolo(t, bulletin.Machine{})
-	for n := range uint64(20) {
-		l.ask(l.request(1, n+1, string(bulletin.Op{Verb: bulletin.Post, Topic: "other", N: 250}.Encode())))
-	}
-	q := events.Query{From: 1}
-	for i := range events.MaxTopics {
-		q.Topics = append(q.Topics, string(slices.Repeat([]byte{byte(i)}, machine.MaxTopicBytes)))
-	}
-	reads, key := l.SubscriptionReads(events.SourceOf(l.Machine)), l.client.Public()
-	if _, _, work, ok := reads.Authorize(key, []byte("space"), q.Encode(), q.Spans(), false); !ok || work < 2*events.MaxTopics {
-		t.Errorf("a check of %d topics costs %d; granted: %t", events.MaxTopics, work, ok)
-	}
-	l.BeginRound()
-	scans := 0
-	for ok := true; ok && scans <= MaxReadCost/5000; scans++ {
-		var work int
-		if work, ok = reads.History(key, []byte("space"), 1, false, unselective{}); ok && work < 5000 {
-			t.Fatalf("a scan of 5,000 events costs %d", work)
-		}
-	}
-	if _, ok := reads.History(key, []byte("space"), 1, false, unselective{}); ok || scans < 2 {
-		t.Errorf("after %d scans in one round, another counts as complete: %t", scans, ok)
-	}
-}
-
-type unselective struct{ changes.Observer }
-
-func (unselective) Selects(int64, []byte) (selected, previous bool) { return false, false }
 
 // strict calls no unknown operation a read, as a service does.
 type strict struct{ bulletin.Machine }

@@ -62,9 +62,7 @@ func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byt
 	g.RaiseMachine(x.MachineVersion())
 	t = x.track()
 	t.subscribers, t.debts = x.subscribers, x.beginDebts()
-	if x.tentative == nil {
-		t.index = &x.state.derived.index
-	}
+	t.report = &x.out.Report
 	t.present, t.history, t.trail = o.Time, o.History, x.beginTrail(o)
 	t.yields = len(o.Requests) > 0 && g.Time/splitInterval == previous/splitInterval
 	x.authority().beginSlot(t)
@@ -90,8 +88,8 @@ func (x *Executor) EndSlot() {
 	clear(out.Replies)
 	clear(out.Postponed)
 	out.Replies, out.Postponed = out.Replies[:0], out.Postponed[:0]
+	out.Report.reset()
 	x.state.Rows.EndSlot(x.state.Seq, x.state.Encode())
-	x.state.derived.index.EndSlot(x.state.Seq, x.inspect)
 	x.reviewDue()
 }
 
@@ -173,7 +171,7 @@ func (x *Executor) executeRequest(t *tracked, q *message.Request) {
 		t.auditOp(q, op, w.B[len(w.B)-len(result):], message.Done) // the machine may reuse its buffer
 	})
 	if x.orderedOps > ops {
-		x.traffic.count(rows, x.orderedOps-ops, t.cost-cost)
+		x.traffic.count(wire.Digest(rows.prefix[1:]), x.orderedOps-ops, t.cost-cost)
 	}
 	if !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
 		x.ReportUse(attribution.Use{Client: q.Client, Keyspace: q.Keyspace, Calls: begun, Cost: t.cost - cost, Costly: costly})
@@ -185,7 +183,7 @@ func (x *Executor) executeRequest(t *tracked, q *message.Request) {
 		x.countResults(space, q, old.cached, s.cached)
 	}
 	x.noteGrowth(q, &old, s)
-	extra := extraWork(t.cost-cost-t.uncharged, begun, len(q.Frame().Raw()))
+	extra := ExtraWork(t.cost-cost-t.uncharged, begun, len(q.Frame().Raw()))
 	x.noteWork(q, extra)
 	x.Charge(q.Client, extra+t.debts.afterRequest(q.Client, rows.usage, before))
 	x.reply(q, result)

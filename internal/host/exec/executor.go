@@ -13,10 +13,8 @@ import (
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/attribution"
-	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/keyscan"
-	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
@@ -45,6 +43,7 @@ type State struct {
 
 	derived derived
 	changes uint64 // see Changes
+	jumps   uint64 // see Position
 	err     error  // the first control state that did not fit the Founding
 }
 
@@ -55,9 +54,8 @@ type derived struct {
 	dueAfter uint64
 	// ledgersDue is likewise the agreed time at which a ledger's outcomes expire next.
 	ledgersDue int64
-	uploads    bool   // likewise, see hasUploads
-	sweep      *sweep // see storedSweep
-	index      readindex.Index
+	uploads    bool     // likewise, see hasUploads
+	sweep      *sweep   // see storedSweep
 	looked     struct { // by look
 		request *message.Request
 		seq     uint64
@@ -74,7 +72,11 @@ type derived struct {
 }
 
 // Replace says that the rows have jumped to the slot of a record, other than by execution.
-func (s *State) Replace(r Record) { s.Record, s.derived, s.changes = r, derived{}, s.changes+1 }
+func (s *State) Replace(r Record) {
+	s.Record, s.derived = r, derived{}
+	s.changes++
+	s.jumps++
+}
 
 // Changes rises whenever the control state may have changed.
 func (s *State) Changes() uint64 { return s.changes }
@@ -93,17 +95,14 @@ type Executor struct {
 	tentative  *tentativeRun // nil unless the state is a scratch copy
 	supervisor Supervisor    // nil unless an offline state has lost rows
 
-	subscribers Subscribers    // see Feed; may be nil
-	source      changes.Source // see IndexReads
+	subscribers Subscribers // see Feed; may be nil
 
 	onLimit   func(control.Limit, auth.PublicKey) // see OnLimit; may be nil
 	onStuck   func(keyspace []byte)               // see OnStuckDeadline; may be nil
 	onWork    func(auth.PublicKey, int)           // see OnWork; may be nil
 	onUse     func(attribution.Use)               // see OnUse; may be nil
 	contended func(auth.PublicKey) bool           // see SetContention; may be nil
-	reserved  map[auth.PublicKey]bool             // the listed clients that have had their readReserve in this round
 
-	readsLeft           int    // what reads may still cost in this round
 	orderedOps, readOps uint64 // see Operations
 	traffic             Traffic
 	splits              SplitCounts
@@ -142,8 +141,8 @@ func (x *Executor) track() *tracked {
 	return t
 }
 
-// Outcome is what the execution of a batch leaves for the caller to do. Replies and
-// Postponed are valid until EndSlot, and the rest until the next Execute.
+// Outcome is what the execution of a batch leaves for the caller to do. Replies, Postponed
+// and Report are valid until EndSlot, and the rest until the next Execute.
 type Outcome struct {
 	Replies    []Reply            // in the order of the batch, at most one for each request
 	Postponed  []*message.Request // for which the batch had no room, in its order
@@ -153,6 +152,7 @@ type Outcome struct {
 	Boundary   bool               // the state needs a checkpoint that puts the changes into the trees
 	Deferred   bool               // it is time for a boundary, but the group is busy and nobody needs one
 	Published  bool               // the control state asked for it: rights or placement may have changed
+	Report     Report
 }
 
 // Reply is the answer to a request, without the view.

@@ -47,13 +47,13 @@ func (t *tracked) nextKeyspace(from []byte) (hash wire.Digest, found bool) {
 func bucketOf(hash wire.Digest) wire.Digest { return wire.Digest{hash[0], hash[1]} }
 
 // listKeyspaces returns a page of the visible keyspaces that store something, from a hash on.
-// It writes nothing, and costs about as much as an unordered read may.
+// It writes nothing, and costs about half of what the unordered reads of a round may.
 //
 // The cursor must not reveal the hash of a hidden keyspace. So a page ends between buckets,
 // unless one bucket fills it. The first bucket has a budget of its own, so that a caller who
 // varies from within it cannot find a hash by the page's end.
 func (t *tracked) listKeyspaces(from wire.Digest, visible func(control.KeyspaceUsage) bool) (page control.KeyspacePage) {
-	const budget = MaxReadCost / 4
+	const budget = 1 << 16
 	lo, _ := t.scopeOf(from, partSessions).bounds(nil, nil)
 	for last, limit := from, t.cost+budget; ; t.cost += seekCost {
 		next, found := t.nextKeyspace(lo)
@@ -229,33 +229,6 @@ func (x *Executor) Describe(hash wire.Digest) control.KeyspaceUsage {
 
 // Deleting reports whether a keyspace is partly deleted or closed by a restore, so that the machine must not see it.
 func (x *Executor) Deleting(keyspace []byte) bool { return x.track().hidden(keyspace, x.Control()) }
-
-// Usage answers a client's control.UsageQuery as far as the state tells, within the budget
-// for unordered reads. It reports false if the client gets no answer.
-func (x *Executor) Usage(client auth.PublicKey, keyspace []byte) (control.UsageReport, bool) {
-	if x.state.Partial || x.readsLeft < 0 || !x.Listed(client) || x.FenceRead(client, keyspace) != control.Allowed {
-		return control.UsageReport{}, false
-	}
-	t := x.track()
-	k := t.describeKeyspace(sha256.Sum256(keyspace))
-	x.chargeQuery(client, seekCost+t.cost)
-	quota := x.authority().newCall(keyspace, client, t.version).Limits.QuotaBytes
-	if x.BlockingQuota(client, keyspace) != nil { // gateways of every release raise their alarm if no room is left
-		quota = max(k.Bytes, 1)
-	}
-	return control.UsageReport{Bytes: k.Bytes, DiskBytes: x.state.Rows.DiskBytes(k.Hash), QuotaBytes: quota, Executed: int64(x.state.Seq)}, true
-}
-
-// Permanence answers a client's control.PermanentQuery, or returns nil.
-func (x *Executor) Permanence(client auth.PublicKey, keyspace []byte) []byte {
-	switch s := x.Control(); {
-	case s == nil || !s.Policy.Client(client).May(keyspace, 0):
-		return nil
-	case s.Policy.Permanent.Covers(keyspace):
-		return []byte(control.IsPermanent)
-	}
-	return []byte(control.NotPermanent)
-}
 
 // BlockingQuota answers a client's control.QuotaQuery, or returns nil.
 func (x *Executor) BlockingQuota(client auth.PublicKey, keyspace []byte) *directory.Quota {

@@ -6,13 +6,25 @@ import (
 
 	"github.com/tagma-db/tagma/internal/host/exec"
 	"github.com/tagma-db/tagma/internal/host/offline"
+	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/internal/test/exectest"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
 
+type reader struct {
+	*reads.Server
+	subscriptions
+}
+
+type subscriptions = reads.Subscriptions
+
 func init() {
+	exec.Above.Reads = func(x *exec.Executor) exec.Reads {
+		s := reads.New(x, nil)
+		return reader{s, s.Subscriptions(kv.Machine{}.ChangeSource())}
+	}
 	exec.Above.Bump = func(x *exec.Executor, s *exec.State, m machine.Bumper, b machine.Bump, version int) {
 		offline.New(x, s, func() {}).Bump(m, b, version)
 	}

@@ -2,12 +2,9 @@ package exec
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // answerListing answers a control.ListKeyspaces, ListEvents or GetLieProof, and anything else with nil.
@@ -39,29 +36,10 @@ func (c *controlled) answerListing(t *tracked, principal auth.PublicKey, raw []b
 	return page.Encode()
 }
 
-// readListing is answerListing within the budget for unordered reads. Only the first
-// operation of a read may list, so that the answer fits in a frame.
-func (c *controlled) readListing(client auth.PublicKey, op []byte) message.ReadItem {
-	if c.x.readsLeft < 0 {
-		return message.ReadItem{Kind: message.ReadRetry}
-	}
-	t := c.x.track()
-	result := c.answerListing(t, client, op)
-	c.x.chargeQuery(client, seekCost+t.cost)
-	if result == nil {
-		return message.ReadItem{Kind: message.ReadRefused}
-	}
-	return message.ReadItem{Digest: message.ResultDigest(result), Full: true, Result: result}
-}
-
-// ListKeyspaces answers an operator or a client from the executed state alone, within the
-// budget for unordered reads. The page is nil for other keys, and without a state.
-func (x *Executor) ListKeyspaces(asker auth.PublicKey, from wire.Digest) (page []byte, busy bool) {
-	s := x.Control()
-	if s == nil || x.state.Partial || s.Policy.Client(asker) == nil && !slices.Contains(s.Policy.Operators, asker) {
-		return nil, false
-	}
-	op := control.EncodeOp(x.epoch.Config.Group, &control.ListKeyspaces{From: from})
-	item := (&controlled{x, s}).readListing(asker, op)
-	return item.Result, item.Kind == message.ReadRetry
+// Listing answers what answerListing does from the executed state, and returns the cost of that.
+// The group must have a control state.
+func (x *Executor) Listing(client auth.PublicKey, op []byte) (result []byte, cost int) {
+	t := x.track()
+	result = (&controlled{x, x.Control()}).answerListing(t, client, op)
+	return result, t.cost
 }

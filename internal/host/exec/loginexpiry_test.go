@@ -37,8 +37,7 @@ func (x *table) expectRootRead(want kv.Code, keyspaces ...[]byte) {
 	x.t.Helper()
 	op := kv.InShard{EvenIfSplit: true, Op: kv.As{User: kv.Root, Salt: rootSecret, Op: kv.Access{Do: kv.UserList}}}
 	for _, keyspace := range keyspaces {
-		x.BeginRound()
-		a, _ := x.Read(&pbft.DueRead{Reading: pbft.Reading{Client: directorytest.Signer(2).Public(), Read: &message.Read{Keyspace: keyspace, Ops: [][]byte{op.Encode()}}}}, 0)
+		a, _ := x.reads().Read(&pbft.DueRead{Reading: pbft.Reading{Client: directorytest.Signer(2).Public(), Read: &message.Read{Keyspace: keyspace, Ops: [][]byte{op.Encode()}}}}, 0)
 		if r, err := kv.DecodeResult(a.Items[0].Result); err != nil || r.Code != want {
 			x.t.Fatalf("an unordered read of %s gets %v, %v; want %v", keyspace, r.Code, err, want)
 		}
@@ -50,10 +49,10 @@ func TestLoginsExpireInAnIdleGroupAfterASplit(t *testing.T) {
 	x.enableAccess()
 	x.logInAsRoot()
 	query := &control.Query{Keyspace: x.root, Principal: directorytest.Signer(2).Public(), Op: kv.As{User: kv.Root, Salt: rootSecret, Op: kv.Range{Interval: kv.Key([]byte("key0"))}}.Encode()}
-	before, _ := x.GuardProof(query)
+	before, _ := x.reads().GuardProof(query)
 	x.setLoginTTL(60_000)
 	x.expectRootRead(kv.CodeNotLoggedIn, x.root)
-	if after, _ := x.GuardProof(query); before != nil || after == nil {
+	if after, _ := x.reads().GuardProof(query); before != nil || after == nil {
 		t.Errorf("a verified read is refused with %v before the login ends, and with %v afterwards", before, after)
 	}
 

@@ -26,7 +26,7 @@ func TestReachedQuotaRefusesOnlyGrowth(t *testing.T) {
 	deleted := x.expect(kv.CodeOK, x.root, kv.DeleteRange{Interval: kv.Prefix([]byte("key"))})
 	x.expect(kv.CodeOK, x.root, kv.Compact{Revision: deleted.Revision})
 	x.expect(kv.CodeOK, left, puts("k", "v"))
-	if report, _ := x.Usage(x.client.Public(), x.root); report.Bytes == 0 || report.QuotaBytes != report.Bytes {
+	if report, _ := x.reads().Usage(x.client.Public(), x.root); report.Bytes == 0 || report.QuotaBytes != report.Bytes {
 		t.Errorf("a gateway would raise no alarm for %+v", report)
 	}
 	if q := x.BlockingQuota([32]byte{9}, x.root); q != nil {

@@ -92,9 +92,8 @@ func TestUploadIsNotCheckedAfterItsGrantIsWithdrawn(t *testing.T) {
 
 func TestOnlyClientsAndOperatorsListKeyspaces(t *testing.T) {
 	l := newRestoring(t)
-	l.BeginRound()
 	for asker, want := range map[auth.PublicKey]bool{l.client.Public(): true, l.operator.Public(): true, directorytest.Signer(1).Public(): false} {
-		if page, _ := l.ListKeyspaces(asker, wire.Digest{}); (page != nil) != want {
+		if page, _ := l.reads().ListKeyspaces(asker, wire.Digest{}); (page != nil) != want {
 			t.Errorf("key %.8s gets the page %q", asker, page)
 		}
 	}

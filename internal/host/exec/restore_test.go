@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/merkle"
@@ -260,5 +261,22 @@ func TestRestoreOverARevisionThatHasJumpedFurther(t *testing.T) {
 	l.do(control.RestoreFinish, "")
 	if after, _ := l.kv(kv.Put{Key: []byte("extra")}); before.Revision < 1<<60 || after.Revision <= before.Revision {
 		t.Errorf("revision %d follows %d", after.Revision, before.Revision)
+	}
+}
+
+func TestRestoreStepMustBeWholeAndOfTheVersion(t *testing.T) {
+	stage := control.EncodeOp(1, &control.Stage{Restore: control.Restore{Keyspace: []byte("space")}})
+	for name, c := range map[string]struct {
+		raw     []byte
+		version int
+		want    bool
+	}{
+		"a step":             {stage, protocol.Newest, true},
+		"a truncated step":   {stage[:len(stage)-1], protocol.Newest, false},
+		"an earlier version": {stage, protocol.Oldest, false},
+	} {
+		if op, _ := decodeRestore(1, c.raw, c.version); (op != nil) != c.want {
+			t.Errorf("%s: got %+v", name, op)
+		}
 	}
 }

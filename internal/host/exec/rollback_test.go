@@ -242,17 +242,17 @@ func TestSourceServesNoWriteBeforeItsJump(t *testing.T) {
 		write := x.next(moved, 2, put.Encode())
 		later := x.postponed(x.next(stayed, 2, put.Encode()), cancel, write)
 		if !lossy {
-			if len(later) != 0 || x.Version(moved) != 3 {
-				t.Errorf("without a jump, %d requests are postponed, and the revision is %d", len(later), x.Version(moved))
+			if len(later) != 0 || x.version(moved) != 3 {
+				t.Errorf("without a jump, %d requests are postponed, and the revision is %d", len(later), x.version(moved))
 			}
 			continue
 		}
 		if !slices.Equal(later, []*message.Request{write}) {
 			t.Fatalf("the slot of the jump postpones %d requests, and not just the write", len(later))
 		}
-		jumped := x.Version(moved)
-		if p := x.ask(write); p.Status != message.Done || jumped < machine.BumpTarget(x.wall) || x.Version(moved) != jumped+1 {
-			t.Errorf("in the next slot, the write gets %v at revision %d", p.Status, x.Version(moved))
+		jumped := x.version(moved)
+		if p := x.ask(write); p.Status != message.Done || jumped < machine.BumpTarget(x.wall) || x.version(moved) != jumped+1 {
+			t.Errorf("in the next slot, the write gets %v at revision %d", p.Status, x.version(moved))
 		}
 	}
 }

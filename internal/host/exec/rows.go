@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
-	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/internal/state/trail"
 )
 
@@ -70,8 +69,8 @@ type tracked struct {
 	debts     *debts // nil outside a committed slot
 	uncharged int    // of cost, what the present request has spent on the parts of others
 
-	subscribers Subscribers      // nil outside a committed slot
-	index       *readindex.Index // likewise
+	subscribers Subscribers // nil outside a committed slot
+	report      *Report     // nil outside a slot
 
 	alsoChanged [][]byte // keyspaces in which a restore has taken a step, or a transaction has committed
 	restaged    bool     // the index of staged restores has changed
@@ -139,11 +138,7 @@ type scoped struct {
 	name   []byte // of the keyspace; nil if only its hash is known
 	prefix []byte
 	buffer []byte
-	budget *int // if not nil, scans also draw on it and end when it is used up
-
-	steps, maxSteps int  // with a budget, scans also end beyond maxSteps rows, unless that is 0
-	floor           int  // and when less than this is left of it
-	cut             bool // a scan has ended for that reason
+	meter  ScanMeter // nil unless the rows are those of a ReadOnly
 
 	usage     *usage // if not nil, it accounts for the writes
 	postponed bool   // see Postpone
@@ -204,9 +199,7 @@ func (t *tracked) write(op engine.Op, key, value []byte) int {
 	if t.expiring != nil {
 		t.expiring.wrote(key)
 	}
-	if t.index != nil {
-		t.index.Wrote(wire.Digest(key[1:]))
-	}
+	t.report.wrote(key)
 	first, old := t.store.Write(op, key, value)
 	if first {
 		t.replaced += uint64(max(old, 0))
@@ -331,13 +324,6 @@ func (s *scoped) scan(lo, hi []byte, back bool, yield func(key []byte, value fun
 // charge pays for a step of a scan and reports whether the scan may continue.
 func (s *scoped) charge(cost int) bool {
 	s.t.limitTentative()
-	if s.t.cost += cost; s.budget == nil {
-		return true
-	}
-	*s.budget -= cost
-	s.steps++
-	s.cut = s.cut || *s.budget < s.floor
-	return *s.budget >= s.floor && !s.tooLong()
+	s.t.cost += cost
+	return s.meter == nil || s.meter.Step(cost)
 }
-
-func (s *scoped) tooLong() bool { return s.maxSteps > 0 && s.steps > s.maxSteps }

@@ -16,20 +16,6 @@ import (
 	"github.com/tagma-db/tagma/service"
 )
 
-func TestOnlyAServiceItselfIsReadInWorkers(t *testing.T) {
-	s := service.New("test")
-	type embedding struct {
-		*service.Service
-		_ []int // so that it is not comparable
-	}
-	if !newSolo(t, s).IndexesReads() {
-		t.Error("a service is not read in workers")
-	}
-	if newSolo(t, embedding{Service: s}).IndexesReads() || newSolo(t, counter{}).IndexesReads() {
-		t.Error("a custom machine would be called concurrently")
-	}
-}
-
 func TestTimerOfAGroupWhoseClockWasAheadFiresOnTimeAfterARestore(t *testing.T) {
 	const day = 24 * 3_600_000
 	s, alarms, set := service.New("test"), service.NewTimer[int]("alarms"), service.NewMethod[int, int]("set")

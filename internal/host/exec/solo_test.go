@@ -112,3 +112,7 @@ func (l *solo) done(q *message.Request, want string) {
 		l.t.Fatalf("got %v %q, want %q", p.Status, results, want)
 	}
 }
+
+func (l *solo) version(keyspace []byte) uint64 {
+	return l.Machine.(machine.Reader).Version(new(l.Rows(keyspace)))
+}

@@ -36,10 +36,6 @@ func (a static) orderedCall(t *tracked, q *message.Request) machine.Call {
 	return call
 }
 
-func (static) readCluster(_ *pbft.DueRead, items []message.ReadItem) {
-	markAll(items, message.ReadRefused)
-}
-
 func (static) beginSlot(*tracked)                              {}
 func (a static) executeRequest(t *tracked, q *message.Request) { a.x.executeRequest(t, q) }
 func (static) runTask(*tracked) [][]byte                       { return nil }

@@ -47,7 +47,7 @@ func TestLongHistoryCannotExceedTheQuota(t *testing.T) {
 			full := x.bytes(x.root)
 			for second := range int64(300) {
 				x.wall += 1000
-				x.try(x.root, draw(int64(x.Version(x.root)), second))
+				x.try(x.root, draw(int64(x.version(x.root)), second))
 			}
 			if grown := x.bytes(x.root) - full; grown > 256 {
 				t.Errorf("the shard has grown by %d bytes beyond its quota", grown)

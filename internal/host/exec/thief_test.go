@@ -107,13 +107,12 @@ func (x *theft) send(r thief.Request) {
 	if x.asRoot {
 		op = forRoot(op)
 	}
-	x.BeginRound()
-	answer, _ := x.Read(&pbft.DueRead{Reading: pbft.Reading{Client: key, Read: &message.Read{Full: message.FullFromAll, Keyspace: keyspace, Ops: [][]byte{op.Encode()}}}}, 0)
+	answer, _ := x.reads().Read(&pbft.DueRead{Reading: pbft.Reading{Client: key, Read: &message.Read{Full: message.FullFromAll, Keyspace: keyspace, Ops: [][]byte{op.Encode()}}}}, 0)
 	x.overhear(op, answer.Items[0].Result)
 
 	watched := x.thief.Interval()
 	ranges := changes.Merge([]changes.Span{changes.SpanOf(watched.Key, watched.End)})
-	grant, _, _, opened := x.SubscriptionReads(kv.Machine{}.ChangeSource()).Authorize(key, keyspace, op.Encode(), ranges, false)
+	grant, _, _, opened := x.reads().Authorize(key, keyspace, op.Encode(), ranges, false)
 	if opened {
 		x.codes["subscription done"]++
 	}
@@ -166,7 +165,7 @@ func (x *theft) untouchable(keyspace string, revision int64) []kv.Reply {
 // checkChanges judges all that has happened in a keyspace after a revision.
 func (x *theft) checkChanges(keyspace string, after int64) {
 	x.t.Helper()
-	now := int64(x.Version([]byte(keyspace)))
+	now := int64(x.version([]byte(keyspace)))
 	events := x.own(keyspace, kv.Changes{From: kv.Position{Revision: after + 1}, To: now})[0].(kv.ChangesReply).Events
 	for _, e := range events {
 		if err := x.thief.Judge(keyspace, e); err != nil {
@@ -192,7 +191,7 @@ func (x *theft) checkChanges(keyspace string, after int64) {
 func (x *theft) run() {
 	revisions, before := map[string]int64{}, map[string][]kv.Reply{}
 	for _, keyspace := range x.thief.Keyspaces {
-		revisions[keyspace] = int64(x.Version([]byte(keyspace)))
+		revisions[keyspace] = int64(x.version([]byte(keyspace)))
 		before[keyspace] = x.untouchable(keyspace, revisions[keyspace])
 	}
 	x.attack()

@@ -42,8 +42,7 @@ func TestFinalHistoryWaitsForEarlierParts(t *testing.T) {
 	commit := x.lock(left, puts("k", "new"))
 	op := kv.GetHistory{At: x.state.Time/1000 + 1, Final: true}
 	read := func() message.ReadKind {
-		x.BeginRound()
-		a, _ := x.Read(&pbft.DueRead{Reading: pbft.Reading{Client: x.client.Public(), Read: &message.Read{Keyspace: left, Ops: [][]byte{op.Encode()}}}}, 0)
+		a, _ := x.reads().Read(&pbft.DueRead{Reading: pbft.Reading{Client: x.client.Public(), Read: &message.Read{Keyspace: left, Ops: [][]byte{op.Encode()}}}}, 0)
 		return a.Items[0].Kind
 	}
 	x.wall = 1000 * op.At

@@ -17,8 +17,8 @@ type Traffic struct {
 	ByPosition map[uint64]int64 // of the first maxCounted positions that had any
 }
 
-func (t *Traffic) count(rows *scoped, operations uint64, cost int) {
-	position, work := uint64(binary.BigEndian.Uint32(rows.prefix[1:])), max(int64(operations), int64(cost/attribution.OperationCost))
+func (t *Traffic) count(keyspace wire.Digest, operations uint64, cost int) {
+	position, work := uint64(binary.BigEndian.Uint32(keyspace[:])), max(int64(operations), int64(cost/attribution.OperationCost))
 	if t.ByPosition == nil {
 		t.ByPosition = map[uint64]int64{}
 	}
@@ -50,4 +50,10 @@ func (t *tracked) KeyspaceAfter(previous wire.Digest) (hash wire.Digest, bytes i
 		bytes = t.readUsage(hash).bytes
 	}
 	return hash, bytes, found
+}
+
+// CountReads counts the operations that an unordered read has answered in the keyspace with a hash.
+func (x *Executor) CountReads(keyspace wire.Digest, operations uint64, cost int) {
+	x.readOps += operations
+	x.traffic.count(keyspace, operations, cost)
 }

@@ -18,22 +18,17 @@ const (
 	plainBytes = 16
 	// maxExtraWork ends a request, so that other clients get a turn between its scans.
 	maxExtraWork = 1 << 16
-	// readReserve is what a client's reads may cost in a round whose budget others have used up.
-	readReserve = 1 << 12
-	// maxContendedScan is how many rows an unordered read may pass beside other clients. Pages fit.
-	// A longer scan is ordered, so that it stalls all replicas at once and not one after the other.
-	maxContendedScan = 3 << 14
 )
 
-// extraWork returns the part of a cost that the number and size of the operations do not explain.
-func extraWork(cost, operations, size int) int {
+// ExtraWork returns the part of a cost that the number and size of the operations do not explain.
+func ExtraWork(cost, operations, size int) int {
 	return max(cost-plainCost*operations-size/plainBytes, 0)
 }
 
 // endsRequest reports whether a request's first operations have cost so much that the others are
 // left out. Nodes do not resubmit their statements, which go to the cluster keyspace.
 func (t *tracked) endsRequest(q *message.Request, operations, cost int) bool {
-	return cost > maxCost || extraWork(cost, operations, len(q.Frame().Raw())) > maxExtraWork &&
+	return cost > maxCost || ExtraWork(cost, operations, len(q.Frame().Raw())) > maxExtraWork &&
 		t.has(protocol.ShortRequests) && !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace)
 }
 
@@ -62,20 +57,7 @@ func (x *Executor) Charge(client auth.PublicKey, units int) {
 	}
 }
 
-// chargeQuery takes the cost of a listing from the round's budget, and reports it.
-func (x *Executor) chargeQuery(client auth.PublicKey, cost int) {
-	x.readsLeft -= cost
-	x.Charge(client, extraWork(cost, 1, 0))
-}
-
-// reserveReads tops up a spent budget, once in a round for each client. Otherwise one client's
-// scan would make all reads that waited with it at the barrier come again.
-func (x *Executor) reserveReads(client auth.PublicKey) {
-	if x.readsLeft >= readReserve || x.reserved[client] {
-		return
-	}
-	if x.reserved == nil {
-		x.reserved = map[auth.PublicKey]bool{}
-	}
-	x.readsLeft, x.reserved[client] = readReserve, true
+// Contended reports whether a client shares the node with others.
+func (x *Executor) Contended(client auth.PublicKey) bool {
+	return x.contended != nil && x.contended(client)
 }

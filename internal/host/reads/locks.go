@@ -1,4 +1,4 @@
-package exec
+package reads
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/host/exec"
 )
 
 // One search for locks reads at most so much, because it stops the node's loop.
@@ -17,17 +18,17 @@ const (
 
 // Locks returns what the oldest transactions of each keyspace wait for, oldest first and
 // without AwaitedGroup. now is the local clock.
-func (x *Executor) Locks(now int64) (locks []control.Lock) {
-	locks, _ = x.searchLocks(now)
+func (s *Server) Locks(now int64) (locks []control.Lock) {
+	locks, _ = s.searchLocks(now)
 	return locks
 }
 
-func (x *Executor) searchLocks(now int64) (locks []control.Lock, cost int) {
-	if x.state.Partial {
+func (s *Server) searchLocks(now int64) (locks []control.Lock, cost int) {
+	if s.x.Position().Partial {
 		return nil, 0
 	}
 	ledgers, records, places := 0, 0, map[[2]string]int{} // in locks, by both keyspaces
-	for l := x.NextOpenLedger(""); l != nil && ledgers < searchedLedgers && records < searchedRecords; l = x.NextOpenLedger(l.Keyspace) {
+	for l := s.x.NextOpenLedger(""); l != nil && ledgers < searchedLedgers && records < searchedRecords; l = s.x.NextOpenLedger(l.Keyspace) {
 		if ledgers++; !l.Locked() {
 			continue
 		}
@@ -50,23 +51,23 @@ func (x *Executor) searchLocks(now int64) (locks []control.Lock, cost int) {
 		}
 	}
 	slices.SortStableFunc(locks, func(a, b control.Lock) int { return cmp.Compare(b.AgeMillis, a.AgeMillis) })
-	return locks, seekCost*(1+2*ledgers) + 4*records
+	return locks, exec.SeekCost*(1+2*ledgers) + 4*records
 }
 
 // ListLocks is Locks for an operator or a client, within the budget for unordered reads. It names
 // only keyspaces that the asker may read. owner gives a keyspace's group.
-func (x *Executor) ListLocks(asker auth.PublicKey, now int64, owner func(keyspace []byte) uint64) (list []control.Lock, busy bool) {
-	s := x.Control()
-	if s == nil {
+func (s *Server) ListLocks(asker auth.PublicKey, now int64, owner func(keyspace []byte) uint64) (list []control.Lock, busy bool) {
+	state := s.x.Control()
+	if state == nil {
 		return nil, false
 	}
-	client, operator := s.Policy.Client(asker), slices.Contains(s.Policy.Operators, asker)
-	if client == nil && !operator || x.readsLeft < 0 {
-		return nil, x.readsLeft < 0
+	client, operator := state.Policy.Client(asker), slices.Contains(state.Policy.Operators, asker)
+	if client == nil && !operator || s.left < 0 {
+		return nil, s.left < 0
 	}
 	visible := func(keyspace string) bool { return operator || client.May([]byte(keyspace), 0) }
-	locks, cost := x.searchLocks(now)
-	x.chargeQuery(asker, cost)
+	locks, cost := s.searchLocks(now)
+	s.chargeQuery(asker, cost)
 	for _, l := range locks {
 		if len(list) < control.MaxLocks && visible(l.Keyspace) {
 			if l.AwaitedGroup = owner([]byte(l.Awaited)); !visible(l.Awaited) {

@@ -1,4 +1,4 @@
-package exec
+package reads
 
 import (
 	"github.com/tagma-db/tagma/internal/base/wire"
@@ -11,11 +11,11 @@ import (
 	"github.com/tagma-db/tagma/machine"
 )
 
-// readRun is the operations of one unordered read. The Executor prepares it and accounts for it
-// afterwards. In between, run touches nothing of the Executor, so on a view it may use another goroutine.
+// readRun is the operations of one unordered read. The Server prepares it and accounts for it
+// afterwards. In between, run touches nothing of the Server, so on a view it may use another goroutine.
 type readRun struct {
 	reader  machine.Reader
-	rows    *readOnly
+	rows    *budgeted
 	call    machine.Call
 	ops     [][]byte
 	items   []message.ReadItem // one for each of ops
@@ -41,7 +41,7 @@ func (r *readRun) run() {
 		item := &r.items[i]
 		r.call.Op = op
 		var result []byte
-		left, scanned := *r.rows.budget, r.rows.t.scanned
+		left, scanned := *r.rows.budget, r.rows.scanned()
 		result, item.Version, item.Kind = r.readOne()
 		if item.Kind == message.ReadRetry && r.rows.scope != nil && *r.rows.budget < 0 {
 			item.MarkBusy()
@@ -50,7 +50,7 @@ func (r *readRun) run() {
 			continue
 		}
 		r.answered++
-		r.costly.Note(op, left-*r.rows.budget, r.rows.t.scanned-scanned)
+		r.costly.Note(op, left-*r.rows.budget, r.rows.scanned()-scanned)
 		r.observe(trail.Event{Kind: trail.Read, Client: r.call.Principal, Keyspace: r.call.Keyspace, Op: op, Result: result, Number: item.Version})
 		hashed += len(result)
 		page := r.page()
@@ -107,7 +107,7 @@ func (r *readRun) readOne() ([]byte, uint64, message.ReadKind) {
 	switch {
 	case rows.ledger.Waited():
 		return nil, 0, message.ReadRetry
-	case !ok, rows.wrote, rows.tooLong(), len(result) > message.MaxResult-4, *left < 0 && alone:
+	case !ok, rows.Wrote, rows.tooLong(), len(result) > message.MaxResult-4, *left < 0 && alone:
 		return nil, 0, message.ReadRefused
 	case *left < 0:
 		return nil, 0, message.ReadRetry

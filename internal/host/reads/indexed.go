@@ -1,12 +1,9 @@
-package exec
+package reads
 
 import (
-	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
-	"github.com/tagma-db/tagma/internal/state/changes"
-	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/internal/state/trail"
@@ -21,42 +18,33 @@ const (
 	longQueryCost = 1 << 30
 )
 
-// IndexReads lets indexed reads see the past, for a machine that is the key-value store.
-func (x *Executor) IndexReads(source changes.Source) { x.source = source }
-
 // IndexesReads reports whether BeginIndexed may be called: the machine is the key-value store or a service.
-func (x *Executor) IndexesReads() bool { return x.source != nil || readindex.IsConcurrent(x.Machine) }
+func (s *Server) IndexesReads() bool { return s.source != nil || readindex.IsConcurrent(s.x.Machine) }
 
 // IndexedRead is a read with a message.ReadPoint. Its owner calls Run and then Finish, or only Abandon.
 type IndexedRead struct {
 	Answer message.ReadAnswer // complete after Run
-	Reason control.Reason     // see Executor.Read
+	Reason control.Reason     // see Server.Read
 
-	x    *Executor
-	run  *readRun      // nil if the answer is complete without one
-	view *engine.View  // nil unless the read is long
-	read []trail.Event // for the audit log, which only the loop may use; a long read has one operation
+	server *Server
+	run    *readRun      // nil if the answer is complete without one
+	read   []trail.Event // for the audit log, which only the loop may use; a long read has one operation
 }
 
 // BeginIndexed prepares a read of a keyspace of the machine. If the point is Long, Run may use another goroutine
 // and any time may pass until Finish. Otherwise both must follow at once.
-func (x *Executor) BeginIndexed(d pbft.Reading, point message.ReadPoint, self int) *IndexedRead {
-	r := &IndexedRead{x: x}
-	t := x.track()
-	if point.Long {
-		r.view = t.store.View()
-		t.store = r.view.Rows
-	}
-	r.Answer, r.Reason, r.run = x.beginRead(d, t, self)
+func (s *Server) BeginIndexed(d pbft.Reading, point message.ReadPoint, self int) *IndexedRead {
+	r := &IndexedRead{server: s}
+	r.Answer, r.Reason, r.run = s.beginRead(d, point.Long, self)
 	if r.run == nil {
 		return r
 	}
 	run, slot := r.run, r.Answer.Seq
-	run.rows.scope = &readindex.Scope{Spent: func() bool { return !run.rows.charge(0) }}
+	run.rows.scope = &readindex.Scope{Spent: func() bool { return !run.rows.Step(0) }}
 	longCost := longQueryCost
-	if x.source != nil {
+	if s.source != nil {
 		longCost = longReadCost
-		run.history = x.state.derived.index.Use(d.Read.Keyspace, wire.Digest(run.rows.prefix[1:]), x.state.Seq, x.inspect)
+		run.history = s.currentIndex().Use(d.Read.Keyspace, run.rows.Hash(), uint64(slot), s.inspect)
 	}
 	if run.history != nil {
 		run.rows.scope.Known, run.rows.scope.Changes = run.history.Counts(), run.history.Changes()
@@ -68,7 +56,7 @@ func (x *Executor) BeginIndexed(d pbft.Reading, point message.ReadPoint, self in
 		run.whole, run.rows.budget = longCost, new(longCost)
 		run.observe = func(e trail.Event) { r.read = append(r.read, e) }
 	} else {
-		x.reserveReads(d.Client)
+		s.reserveReads(d.Client)
 		run.opCost = shortReadCost
 	}
 	if point.RowDigests {
@@ -95,35 +83,42 @@ func (r *IndexedRead) Run() {
 func (r *IndexedRead) Finish() {
 	r.Abandon()
 	for _, e := range r.read {
-		r.x.Observe(e)
+		r.server.x.Observe(e)
 	}
 	if r.run != nil {
-		r.x.endRead(r.run)
+		r.server.endRead(r.run)
 	}
 }
 
 // Abandon releases what the read holds. Run must not be running.
 func (r *IndexedRead) Abandon() {
-	if r.view != nil {
-		r.view.Close()
+	if r.run != nil {
+		r.run.rows.Close()
 	}
+}
+
+// currentIndex returns the index, which is empty again if the rows have changed other than by a slot.
+func (s *Server) currentIndex() *readindex.Index {
+	if jumps := s.x.Position().Jumps; jumps != s.jumps {
+		s.index, s.jumps = readindex.Index{}, jumps
+	}
+	return &s.index
 }
 
 // inspect implements readindex.Inspect.
-func (x *Executor) inspect(keyspace []byte) (s readindex.State, ok bool) {
-	t := x.track()
-	u := t.storedUsage(keyspace)
-	if !x.Serves(keyspace) || u.deleting || u.enlisted {
-		return s, false
+func (s *Server) inspect(keyspace []byte) (state readindex.State, ok bool) {
+	if !s.x.Serves(keyspace) {
+		return state, false
 	}
-	head, _ := t.scope(keyspace, partMachine).Get(x.source.HeadKey())
-	s.Head = x.source.DecodeHead(head)
-	s.Locked = u.transacts && x.Ledger(keyspace).Locked()
-	return s, true
+	rows, c := s.x.OpenRead(keyspace, false)
+	if c.Deleting || c.Enlisted {
+		return state, false
+	}
+	head, _ := rows.Get(s.source.HeadKey())
+	state.Head = s.source.DecodeHead(head)
+	state.Locked = c.Ledger != nil && c.Ledger.Locked()
+	return state, true
 }
 
 // IndexBytes returns the memory that indexed reads keep between them.
-func (x *Executor) IndexBytes() int { return x.state.derived.index.Bytes() }
-
-// ReadScope serves readindex.ScopeOf.
-func (r *readOnly) ReadScope() *readindex.Scope { return r.scope }
+func (s *Server) IndexBytes() int { return s.currentIndex().Bytes() }
