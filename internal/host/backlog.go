@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
@@ -16,7 +17,7 @@ import (
 type backlog struct {
 	at    *endpoint
 	state *localState
-	exec  *exec.Executor
+	local *local.Policy
 	pacer flow.WritePacer
 
 	delayedAt message.Ticks // when a request last had to wait
@@ -39,7 +40,7 @@ func (b *backlog) Saved() message.Seq { return message.Seq(b.state.store.Applied
 func (b *backlog) Delayed(q *message.Request) {
 	if b.delayedAt != b.at.now {
 		b.delayedAt = b.at.now
-		b.exec.Reached(control.LimitWriteRate, q.Client)
+		b.local.Reached(control.LimitWriteRate, q.Client)
 	}
 }
 

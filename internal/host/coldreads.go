@@ -17,7 +17,7 @@ type coldReads struct {
 // A driver ends a round when its frames have taken some time, and a read that waits takes none yet.
 // So only a few lookups may wait, and no scan, or one round could collect seconds of work.
 func (h *Host) beginRead(d pbft.Reading) {
-	lookups, complete := h.exec.LookupsAhead(d.Read)
+	lookups, complete := h.ahead.Lookups(h.state.Rows, d.Read)
 	if lookups == 0 {
 		h.releaseColdReads()
 		h.step(d)
@@ -35,7 +35,7 @@ func (h *Host) releaseColdReads() {
 		return
 	}
 	h.cold = coldReads{}
-	h.exec.ReadAheadOf(reads)
+	h.ahead.Reads(h.state.Rows, reads)
 	for _, d := range reads {
 		h.step(d)
 	}

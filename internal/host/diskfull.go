@@ -1,7 +1,7 @@
 package host
 
 import (
-	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
@@ -36,16 +36,16 @@ const maxWithdrawals = 4096
 
 // grows reports whether a request must be turned away while disks are full.
 func (h *Host) grows(q *message.Request) bool {
-	growth := h.exec.Growth(q)
-	if growth == exec.EmptyDrop && h.emptyDrops < maxEmptyDrops {
+	growth := h.local.Growth(q)
+	if growth == local.EmptyDrop && h.emptyDrops < maxEmptyDrops {
 		h.emptyDrops++
 		return false
 	}
-	if growth == exec.Withdrawal && h.withdrawals < maxWithdrawals {
+	if growth == local.Withdrawal && h.withdrawals < maxWithdrawals {
 		h.withdrawals++
 		return false
 	}
-	return growth != exec.NoGrowth || !h.outcomes.admit(h.exec.Outcomes(q), h.wall)
+	return growth != local.NoGrowth || !h.outcomes.admit(h.local.Outcomes(q), h.wall)
 }
 
 // maxOutcomes bounds the parts and cancellations that a replica takes in each twophase.Retention while

@@ -12,9 +12,10 @@
 // Sessions and cached results are rows like any other, under the state root:
 // a request executes at most once at every replica, also after restarts [I3].
 //
-// Package exec executes batches, package reads answers unordered reads, and Host carries out
-// what they return. Fetching a state, serving one, proofs and watches each have a type of
-// their own. A Learner is only the fetching part, and a Remains only the executing one.
+// Package exec executes batches, package reads answers unordered reads, package local has the
+// heuristics around both, and Host carries out what they return. Fetching a state, serving one,
+// proofs and watches each have a type of their own.
+// A Learner is only the fetching part, and a Remains only the executing one.
 //
 // Sources: docs/internals/protocol.
 package host

@@ -59,7 +59,7 @@ func TestDropFinishesWithoutRequests(t *testing.T) {
 		end := rowKey("")
 		end[len(end)-1]++
 		l.host.state.Rows.Scan(rowKey(""), end, false, func([]byte, int, func() []byte) bool { rows++; return true })
-		if k := l.host.exec.Describe(hash); k.Bytes != 0 || k.Deleting || rows != 1 || !defragments || l.host.exec.Due() != 0 || l.host.Due() < l.host.wall+l.host.exec.Sessions.Expiry/2 {
+		if k := l.host.exec.Describe(hash); k.Bytes != 0 || k.Deleting || rows != 1 || !defragments || l.host.exec.Due(0) != 0 || l.host.Due() < l.host.wall+l.host.exec.Sessions.Expiry/2 {
 			t.Fatalf("%d rows remain of %+v; defragmented: %v; due at %d", rows, k, defragments, l.host.Due())
 		}
 		l.host.DiskFull(false)
@@ -96,16 +96,15 @@ func TestDropNeedsRootAndProtocol3(t *testing.T) {
 
 func TestFullDiskTakesFewDropsOfEmptyKeyspaces(t *testing.T) {
 	for _, x := range []struct {
-		version, admitted int
-		op                kv.Op
-		want              message.ReplyStatus
+		admitted int
+		op       kv.Op
+		want     message.ReplyStatus
 	}{
-		{protocol.Newest, maxEmptyDrops - 1, kv.Drop{Lock: true}, message.Done},
-		{protocol.Newest, maxEmptyDrops, kv.Drop{Lock: true}, message.NoSpace},
-		{protocol.Newest, 0, kv.DeleteRange{Interval: kv.Prefix([]byte("k"))}, message.NoSpace},
-		{protocol.V3 - 1, 0, kv.Drop{Lock: true}, message.NoSpace},
+		{maxEmptyDrops - 1, kv.Drop{Lock: true}, message.Done},
+		{maxEmptyDrops, kv.Drop{Lock: true}, message.NoSpace},
+		{0, kv.DeleteRange{Interval: kv.Prefix([]byte("k"))}, message.NoSpace},
 	} {
-		l, _ := storeAt(t, x.version)
+		l, _ := storeAt(t, protocol.Newest)
 		l.host.DiskFull(true)
 		l.host.emptyDrops = x.admitted
 		if status := l.ask(l.request(1, 1, 0, string(x.op.Encode()))).Status; status != x.want || status == message.Done && l.host.emptyDrops != x.admitted+1 {

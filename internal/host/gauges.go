@@ -15,7 +15,7 @@ func (h *Host) EstimateRows() uint64 { return h.state.Rows.EstimateRows() }
 
 // Operations counts the state machine operations that this replica has run since it
 // started: those that were ordered, and reads that were not.
-func (h *Host) Operations() (ordered, reads uint64) { return h.exec.Operations() }
+func (h *Host) Operations() (ordered, reads uint64) { return h.local.Operations() }
 
 // Splits counts what this replica has done since it started: the shards that it has split, the
 // splits that it has abandoned, and the bytes that it has copied for either.

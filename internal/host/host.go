@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -129,6 +130,8 @@ type Host struct {
 	state     *localState
 	exec      *exec.Executor
 	reader    *reads.Server
+	local     *local.Policy
+	ahead     local.ReadAhead
 	barrier   syncBarrier
 	epochs    epochChain
 	notices   noticeLimiter
@@ -157,7 +160,7 @@ type Host struct {
 	minViewTimeout message.Ticks
 	roundTrip      message.Ticks
 	shares         pbft.Shares
-	renews         func(*message.Request) bool // exec.Renews, which Begin would otherwise allocate in each round
+	renews         func(*message.Request) bool // local.Renews, which Begin would otherwise allocate in each round
 }
 
 // SessionLimits bound what one client can make every replica keep. They are

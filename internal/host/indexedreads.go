@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -33,6 +34,7 @@ type indexedReads struct {
 	sync   *stateSync
 	exec   *exec.Executor
 	reader *reads.Server
+	local  *local.Policy
 
 	queue   readQueue
 	running []*runningRead          // at most workers
@@ -60,7 +62,7 @@ func (s *indexedReads) add(d pbft.Reading, point message.ReadPoint) {
 		s.answer(q)
 	case slices.ContainsFunc(s.running, func(r *runningRead) bool { return r.repeats(d) }):
 	case !s.queue.add(q):
-		s.exec.Reached(control.LimitWaitingReads, d.Client)
+		s.local.Reached(control.LimitWaitingReads, d.Client)
 		s.turnAway(&q)
 	case point.Long:
 		s.serve()

@@ -6,10 +6,10 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/state/engine"
-	"github.com/tagma-db/tagma/internal/state/keyscan"
 )
 
 // onDisk is what a replica's disk holds, before its rows are opened.
@@ -69,7 +69,6 @@ func load(o Options, rec Recovery, restore func(*pbft.Restore, []byte) error) (*
 func (d *onDisk) executor(o *Options) *exec.Executor {
 	options := exec.Options{Machine: o.Machine, Verifier: o.Verifier, Sessions: exec.SessionLimits(o.Sessions),
 		Founded: o.Protocol, Founding: o.Founding, Allowed: o.Allowed, Membership: o.Rules, Audit: o.Audit}
-	options.Hinter, _ = o.Changes.(keyscan.Hinter)
 	return exec.New(options, &d.state.State, d.epochs.known[0].forExecution())
 }
 
@@ -78,19 +77,20 @@ func newHost(o Options, rec Recovery, disk *onDisk) *Host {
 	h := &Host{o: o, boot: rec.Boot, state: disk.state, exec: disk.executor(&o), epochs: disk.epochs,
 		endpoint: endpoint{cfg: o.Config, outbox: o.Outbox, onEvent: o.Event},
 		barrier:  syncBarrier{log: o.Log, synced: rec.Next - 1, last: rec.Next - 1}}
-	h.reader = reads.New(h.exec, o.Changes)
-	h.state.hashed, h.renews = h.hashed, h.exec.Renews
+	h.local, h.ahead = local.New(h.exec), local.NewReadAhead(h.exec, o.Changes)
+	h.reader = reads.New(h.exec, &h.local.Accounts, o.Changes)
+	h.state.hashed, h.renews = h.hashed, h.local.Renews
 	h.stateSync = stateSync{at: &h.endpoint, state: h.state, boot: rec.Boot, preempt: h.enter, basic: o.Founding == nil, copies: new(flow.Copies)}
 	if !h.stateSync.basic {
 		h.state.owner = o.Signer.Public()
 	}
 	h.serving = serving{at: &h.endpoint, state: h.state, sync: &h.stateSync, copies: h.stateSync.copies}
 	h.prover = prover{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, reader: h.reader,
-		deferral: &h.deferral}
-	h.backlog = backlog{at: &h.endpoint, state: h.state, exec: h.exec}
-	h.watchers = watchers{at: &h.endpoint, state: h.state, exec: h.exec, reader: h.reader}
-	h.subscriptions = newSubscriptions(&h.endpoint, h.state, h.exec, h.reader, o.Changes)
+		local: h.local, deferral: &h.deferral}
+	h.backlog = backlog{at: &h.endpoint, state: h.state, local: h.local}
+	h.watchers = watchers{at: &h.endpoint, state: h.state, exec: h.exec, reader: h.reader, local: h.local}
+	h.subscriptions = newSubscriptions(&h.endpoint, h.state, h.exec, h.reader, h.local, o.Changes)
 	h.reads = indexedReads{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, reader: h.reader,
-		workers: 1}
+		local: h.local, workers: 1}
 	return h
 }

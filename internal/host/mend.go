@@ -78,6 +78,7 @@ func (m *Mending) Continue(e directory.Epoch, logs []*pbft.Restore) error {
 		if !r.mayExecute() {
 			return false
 		}
+		r.ahead.Batch(r.state.Rows, o.Requests)
 		r.exec.Execute(o)
 		r.exec.EndSlot()
 		if _, size := r.state.Rows.Buffered(); size >= mendBytes {

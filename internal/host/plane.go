@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/host/offline"
 	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
@@ -20,20 +21,22 @@ import (
 // of internal types and is not meant for applications.
 //
 // The Plane of a Remains is Retired, and has no part in serving: do not call Prove,
-// ShareCopies, SetWall, SetRoundTrip or SetMinViewTimeout on it.
+// ShareCopies, TakeTraffic, or a method that begins with On or Set, other than SetJournal.
 type Plane struct {
 	state  *localState
 	exec   *exec.Executor
 	reader *reads.Server
-	h      *Host // nil for a Remains
+	local  *local.Policy // nil for a Remains
+	h      *Host         // nil for a Remains
 }
 
 // Plane returns the host's Plane.
-func (h *Host) Plane() Plane { return Plane{h.state, h.exec, h.reader, h} }
+func (h *Host) Plane() Plane { return Plane{h.state, h.exec, h.reader, h.local, h} }
 
 // Plane gives Tagma's recovery tools access to the state. It is not meant for applications.
 func (r *Remains) Plane() Plane {
-	return Plane{state: r.state, exec: r.exec, reader: reads.New(r.exec, nil)} // with a fresh budget, as it has no rounds
+	reader := reads.New(r.exec, new(local.Accounts), nil) // with a fresh budget, because a Remains has no rounds
+	return Plane{state: r.state, exec: r.exec, reader: reader}
 }
 
 // State returns the executed control state, or nil.
@@ -98,27 +101,27 @@ func (p Plane) SetBusy(busy bool) {
 // TakeTraffic returns how many operations the replica has run since the last call, in all and
 // by the position of their keyspace. Expensive ones count as several.
 func (p Plane) TakeTraffic() (total int64, byPosition map[uint64]int64) {
-	t := p.exec.TakeTraffic()
+	t := p.local.TakeTraffic()
 	return t.Total, t.ByPosition
 }
 
 // OnWork names the function that is told, in cost units, of the work that a client causes beyond
 // that of plain operations: scans, long results and proofs. It is called inside a round.
-func (p Plane) OnWork(charge func(client auth.PublicKey, units int)) { p.exec.OnWork(charge) }
+func (p Plane) OnWork(charge func(client auth.PublicKey, units int)) { p.local.OnWork(charge) }
 
 // OnUse names the function that is told, inside a round, of each request and read that the machine has run.
-func (p Plane) OnUse(used func(attribution.Use)) { p.exec.OnUse(used) }
+func (p Plane) OnUse(used func(attribution.Use)) { p.local.OnUse(used) }
 
 // OnStuckDeadline names the function that is told, inside a round, when the machine's Expire keeps
 // leaving a keyspace due without doing any work.
-func (p Plane) OnStuckDeadline(stuck func(keyspace []byte)) { p.exec.OnStuckDeadline(stuck) }
+func (p Plane) OnStuckDeadline(stuck func(keyspace []byte)) { p.local.OnStuckDeadline(stuck) }
 
 // OnLimit names the function that is told, inside a round, whenever a client reaches a limit.
-func (p Plane) OnLimit(reached func(control.Limit, auth.PublicKey)) { p.exec.OnLimit(reached) }
+func (p Plane) OnLimit(reached func(control.Limit, auth.PublicKey)) { p.local.OnLimit(reached) }
 
 // Renews reports whether a client's frame is a short request that only renews leases in this group.
 func (p Plane) Renews(f *wire.Frame) bool {
-	if p.Retired() || message.Kind(f.Kind) != message.KindRequest || !exec.FitsRenewal(f) {
+	if p.Retired() || message.Kind(f.Kind) != message.KindRequest || !local.FitsRenewal(f) {
 		return false
 	}
 	m, err := message.Decode(p.h.cfg, f)
@@ -126,7 +129,7 @@ func (p Plane) Renews(f *wire.Frame) bool {
 		return false
 	}
 	q, _ := m.Request()
-	return p.exec.Renews(q) && p.Wants(q)
+	return p.local.Renews(q) && p.Wants(q)
 }
 
 // SetShares is pbft.Replica.SetShares, from the next round on and for all epochs.
@@ -135,7 +138,7 @@ func (p Plane) SetShares(shares pbft.Shares) { p.h.shares = shares }
 // SetContention names the function that says whether a client shares the node with others. Its long
 // scans must then be ordered.
 func (p Plane) SetContention(contended func(client auth.PublicKey) bool) {
-	p.exec.SetContention(contended)
+	p.local.SetContention(contended)
 }
 
 // Retired reports whether the replica knows that it is no longer a member.

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -78,6 +79,7 @@ type prover struct {
 	sync   *stateSync
 	exec   *exec.Executor
 	reader *reads.Server
+	local  *local.Policy
 	queue  proofQueue
 
 	deferral *deferral
@@ -198,8 +200,8 @@ func (p *prover) start(r proofRequest, concurrent bool) {
 		p.queue.running, p.queue.debt = false, p.queue.debt+read.Cost()
 		use := attribution.Use{Client: r.Principal, Keyspace: r.Keyspace, Calls: 1, Cost: read.Cost() / 64}
 		use.Costly.Note(r.Op, use.Cost, 0)
-		p.exec.Charge(r.Principal, use.Cost)
-		p.exec.ReportUse(use)
+		p.local.Charge(r.Principal, use.Cost)
+		p.local.ReportUse(use)
 		p.send(r.Principal, r, answer)
 		p.serve()
 	})

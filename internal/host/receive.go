@@ -142,7 +142,7 @@ func (h *Host) fromClient(from Source, m *message.Message) (worth bool) {
 		h.junk(from, m.Frame, message.ErrSignature)
 	case (h.full || h.replica.Crowded()) && h.grows(q), h.exec.WastesEvents(q) && !h.replica.Awaits(q):
 		h.reply(q, message.Reply{Status: message.NoSpace})
-	case !h.exec.AdmitsParts(q, 10*uint64(h.now), h.wall) && !h.replica.Awaits(q): // a tick is 10 ms
+	case !h.local.AdmitsParts(q, 10*uint64(h.now), h.wall) && !h.replica.Awaits(q): // a tick is 10 ms
 		h.reply(q, message.Reply{Status: message.Busy})
 	default:
 		return h.stepReceived(pbft.FromClient, v)

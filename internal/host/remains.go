@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/placement"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/engine"
@@ -18,6 +19,7 @@ type Remains struct {
 	keep     message.Seq // no later state is saved
 	state    *localState
 	exec     *exec.Executor
+	ahead    local.ReadAhead
 	epochs   epochChain
 	logs     []*pbft.Restore // by epoch, oldest first
 	compared bool            // see onDisk

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
@@ -46,6 +47,7 @@ func loadRemains(o Options, rec Recovery) (*Remains, error) {
 		return nil, err
 	}
 	r.state, r.exec, r.epochs, r.logs, r.compared = disk.state, disk.executor(&o), disk.epochs, disk.logs, disk.compared
+	r.ahead = local.NewReadAhead(r.exec, o.Changes)
 	for _, log := range r.logs {
 		r.signed.add(log.Config.Base)
 	}
@@ -62,6 +64,7 @@ func (r *Remains) execute(o *pbft.Ordered) {
 	if !r.mayExecute() {
 		return
 	}
+	r.ahead.Batch(r.state.Rows, o.Requests)
 	out := r.exec.Execute(o) // its clients were answered long ago
 	r.exec.EndSlot()
 	if out.Boundary {

@@ -19,7 +19,10 @@ func (h *Host) Protocol() int { return h.exec.Protocol() }
 
 // Judge implements pbft.Judge from the executed state.
 func (h *Host) Judge(q *message.Request, now int64) pbft.Admission {
-	a := h.exec.Judge(q, now)
+	a, full := h.exec.Judge(q, now)
+	if full {
+		h.local.Reached(control.LimitSessions, q.Client)
+	}
 	if a == pbft.Admissible && h.diverged() && !h.ordersWhileDiverged(q) {
 		return pbft.NotNow
 	}
@@ -32,7 +35,7 @@ func (h *Host) Due() int64 {
 	if h.replica == nil || h.diverged() {
 		return 0
 	}
-	return h.exec.NextSlot()
+	return h.local.NextSlot()
 }
 
 // MachineVersion returns the version of the machine's logic under which the next slot executes.
@@ -52,7 +55,9 @@ func (h *Host) execute(o *pbft.Ordered) {
 	if h.lacksMachine() {
 		return
 	}
+	h.ahead.Batch(h.state.Rows, o.Requests)
 	out := h.exec.Execute(o)
+	h.local.Executed(o, &out.Report)
 	h.reader.Executed(&out.Report)
 	h.fast.executed(h.now, o)
 	h.backlog.executed(o, out)
@@ -98,7 +103,7 @@ func (h *Host) execute(o *pbft.Ordered) {
 // reply answers the client of q outside a slot.
 func (h *Host) reply(q *message.Request, p message.Reply) {
 	if p.Status == message.Busy {
-		h.exec.Reached(control.LimitPendingRequests, q.Client)
+		h.local.Reached(control.LimitPendingRequests, q.Client)
 	}
 	if r := (exec.Reply{Request: q, Reply: p}); h.exec.Address(&r) {
 		h.exec.ObserveRefusal(&r)
@@ -130,7 +135,7 @@ func (h *Host) answered(q *message.Request) bool {
 // answerRead answers a read that has passed the read barrier.
 func (h *Host) answerRead(d *pbft.DueRead) {
 	if d.Crowded {
-		h.exec.Reached(control.LimitWaitingReads, d.Client)
+		h.local.Reached(control.LimitWaitingReads, d.Client)
 	}
 	if h.subscriptions.carries(d.Read) {
 		h.subscriptions.open(d)

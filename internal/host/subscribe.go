@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -28,6 +29,7 @@ type subscriptions struct {
 	at      *endpoint
 	state   *localState
 	exec    *exec.Executor
+	local   *local.Policy
 	hub     *subscription.Hub
 	enabled bool
 	policy  uint64 // the number of the group's policy after the last slot
@@ -35,12 +37,13 @@ type subscriptions struct {
 	linked func(client auth.PublicKey, nonce uint64) bool // see SetSubscriberLinks; may be nil
 }
 
-func newSubscriptions(at *endpoint, state *localState, x *exec.Executor, r *reads.Server,
+func newSubscriptions(at *endpoint, state *localState, x *exec.Executor, r *reads.Server, l *local.Policy,
 	source changes.Source) *subscriptions {
 	if source == nil {
 		source = events.SourceOf(x.Machine)
 	}
-	s := &subscriptions{Subscriptions: r.Subscriptions(source), at: at, state: state, exec: x, enabled: source != nil}
+	s := &subscriptions{Subscriptions: r.Subscriptions(source), at: at, state: state, exec: x, local: l,
+		enabled: source != nil}
 	s.hub = subscription.NewHub(s, source)
 	x.Feed(s.hub)
 	return s
@@ -54,7 +57,7 @@ func (s *subscriptions) Send(client auth.PublicKey, u *subscription.Update) {
 }
 
 // Charge implements subscription.Replica.
-func (s *subscriptions) Charge(client auth.PublicKey, work int) { s.exec.Charge(client, work) }
+func (s *subscriptions) Charge(client auth.PublicKey, work int) { s.local.Charge(client, work) }
 
 // SetSubscriberLinks names the function that says whether the link of a subscription lives. Quiet
 // subscribers then renew rarely, so the driver must tell them of dropped updates; see subscription.Lost.
@@ -69,7 +72,7 @@ func (s *subscriptions) Linked(client auth.PublicKey, nonce uint64) bool {
 
 // Overloaded implements subscription.Replica.
 func (s *subscriptions) Overloaded(client auth.PublicKey) {
-	s.exec.Reached(control.LimitSubscriptions, client)
+	s.local.Reached(control.LimitSubscriptions, client)
 }
 
 // beginRound also ends the subscriptions of a replica that is to fetch the state, and so skips slots.

@@ -51,9 +51,11 @@ func (h *Host) replyTentatively() {
 	if !ok || !h.fast.admits(h.now, &s) || !slices.ContainsFunc(s.Requests, (*message.Request).AcceptsTentative) {
 		return
 	}
-	if len(s.Requests) > 1 && !slices.ContainsFunc(s.Requests, func(q *message.Request) bool { return !h.exec.Renews(q) }) {
+	urgent := func(q *message.Request) bool { return !h.local.Renews(q) }
+	if len(s.Requests) > 1 && !slices.ContainsFunc(s.Requests, urgent) {
 		return // renewals that have waited for each other are in no hurry
 	}
+	h.ahead.Batch(h.state.Rows, s.Requests)
 	for _, r := range h.exec.Tentative(&s.Ordered) {
 		if r.Request.AcceptsTentative() && len(r.Result) <= message.ShortResult {
 			r.Status, r.View = message.Tentative, s.View

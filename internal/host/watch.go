@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/host/reads"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -19,6 +20,7 @@ type watchers struct {
 	state  *localState
 	exec   *exec.Executor
 	reader *reads.Server
+	local  *local.Policy
 	watchList
 }
 
@@ -35,7 +37,7 @@ func (ws *watchers) add(client auth.PublicKey, q *message.Watch) (worth bool) {
 	if ws.answer(w, ws.version(q.Keyspace)) {
 		ws.remove(w.id())
 	} else if loser, full := ws.put(w); full {
-		ws.exec.Reached(control.LimitPollingWatches, loser) // it asks again after a while
+		ws.local.Reached(control.LimitPollingWatches, loser) // it asks again after a while
 	}
 	return true
 }

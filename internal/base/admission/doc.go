@@ -89,7 +89,7 @@
 //   - node/signatures.go checks requests ahead of the loop, and node/callers.go bounds the routes of replies.
 //   - In package pbft, admission.go limits what one peer may cost, quota.go and loans.go divide the pool among client
 //     keys, shares.go and rivals.go apply the shares to relayed requests, and backpressure.go waits for the store.
-//   - Package internal/host/exec meters execution, and the work that an operation causes after its answer.
+//   - Package internal/host/exec meters execution, and internal/host/local charges for the work that follows an answer.
 //   - In package host, serve.go, timeshare.go and transfer.go bound state transfer, and readqueue.go the reads that
 //     wait.
 //   - Package subscription bounds the memory and the work of subscriptions.

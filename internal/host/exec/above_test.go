@@ -17,8 +17,11 @@ import (
 // Above has the functions of the packages above exec that some of its tests need beside its internals.
 // Those tests cannot import them, so link_test.go fills this in.
 var Above struct {
-	Bump  func(*Executor, *State, machine.Bumper, machine.Bump, int)
-	Reads func(*Executor) Reads
+	Bump   func(*Executor, *State, machine.Bumper, machine.Bump, int)
+	Reads  func(*Executor) Reads
+	Policy func(*Executor) Policy
+	// NeedsRoom reports whether a full disk counts a request.
+	NeedsRoom func(*Executor, *message.Request) bool
 	// Lose deletes the rows that have one of some prefixes after scope, and mends the state.
 	Lose func(t *testing.T, x *Executor, s *State, scope []byte, prefixes ...string) Mending
 }
@@ -49,3 +52,9 @@ type Reads interface {
 
 // reads begins a round.
 func (l *solo) reads() Reads { return Above.Reads(l.Executor) }
+
+// Policy is a local.Policy.
+type Policy interface {
+	AdmitsParts(q *message.Request, uptime uint64, wall int64) bool
+	Executed(*pbft.Ordered, *Report)
+}

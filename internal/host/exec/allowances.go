@@ -13,7 +13,7 @@ import (
 // slotClients implements twophase.Clients for one slot.
 //
 // With protocol.ChargedWork the allowances are rows, and decide results. Before that, each replica
-// keeps them in memory, where they only decide which requests it takes; see partPacer.
+// keeps them in memory, where they only decide which requests it takes; see package local.
 type slotClients struct {
 	c    *controlled
 	t    *tracked
@@ -38,6 +38,11 @@ func (x *Executor) readAllowance(t *tracked, client auth.PublicKey, now int64) (
 	}
 	a.Advance(now)
 	return a
+}
+
+// Allowance returns what a key has left for the parts of transactions, at a time of the clocks.
+func (x *Executor) Allowance(client auth.PublicKey, now int64) twophase.Allowance {
+	return x.readAllowance(x.track(), client, now)
 }
 
 // Allowance implements twophase.Clients.
@@ -74,7 +79,9 @@ func (s *slotClients) MayWrite(client [32]byte, keyspace string) bool {
 }
 
 // Bill implements twophase.Clients.
-func (s *slotClients) Bill(client [32]byte, units int) { s.t.debts.bill(client, units) }
+func (s *slotClients) Bill(client [32]byte, units int) {
+	s.t.report.deferred(DeferredWork{Client: client, Cost: units})
+}
 
 // Measure implements twophase.Clients.
 func (s *slotClients) Measure(work func()) (units int) {

@@ -188,7 +188,7 @@ func TestOnlySmallPartsWithoutPutsPassTheQuotaAndAFullDisk(t *testing.T) {
 		}
 		_, parts := x.transaction(x.root, right, part, kv.Txn{})
 		_, answered := x.try(x.root, parts[0])
-		if admitted := x.Growth(x.next(x.root, 2, parts[0].Encode())) != Grows; answered != want || admitted != want {
+		if admitted := !Above.NeedsRoom(x.Executor, x.next(x.root, 2, parts[0].Encode())); answered != want || admitted != want {
 			t.Errorf("with keys of %d bytes, a part passes the quota: %t, and a full disk: %t", keyBytes, answered, admitted)
 		}
 	}

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
@@ -108,109 +106,5 @@ func TestPartMayNameOnlyKeyspacesOfItsKey(t *testing.T) {
 		x.expect(want, left, parts[0])
 		_, parts = x.transaction([]byte(peer), left, kv.Txn{}, kv.Txn{})
 		x.expect(want, left, parts[1])
-	}
-}
-
-func TestPacerCountsPartsBeforeTheyExecute(t *testing.T) {
-	x := newTable(t, 0, 0)
-	q := x.wideParts(left, twophase.MaxClientPrepared)
-	for i, want := range []bool{true, true, false} { // the second is the excess that may pass
-		if x.AdmitsParts(q, 0, x.wall) != want {
-			t.Errorf("request %d is admitted: %t", i, !want)
-		}
-	}
-	if !x.AdmitsParts(x.next(left, 2, puts("k", "v").Encode()), 0, x.wall) || !x.AdmitsParts(q, pendingMillis+1, x.wall) {
-		t.Error("a put has to wait, or requests that were never ordered still count")
-	}
-	x.SetContention(func(auth.PublicKey) bool { return false })
-	if !x.AdmitsParts(q, pendingMillis+1, x.wall) {
-		t.Error("a client that is alone has to wait")
-	}
-}
-
-// deferredWork starts each kind of work in the table's root that goes on after its request.
-var deferredWork = map[string]func(*table){
-	"fences": func(x *table) {
-		x.batch(x.wideParts(x.root, twophase.MaxClientPrepared))
-		x.wall += 1000
-	},
-	"commit": func(x *table) {
-		x.expect(kv.CodeOK, x.root, kv.Put{Key: []byte("k"), Value: make([]byte, 1<<20)})
-		x.lock(x.root, kv.Txn{Then: []kv.Op{kv.Put{Key: []byte("k"), IgnoreValue: true}}})()
-	},
-	"range delete": func(x *table) {
-		x.putMany(x.root, 24, 0)
-		x.expect(kv.CodeOK, x.root, kv.DeleteRange{Interval: kv.Prefix([]byte("key"))})
-	},
-	"revocation": func(x *table) {
-		x.expect(kv.CodeOK, x.root, kv.Grant{ID: 1, TTL: 60})
-		x.putMany(x.root, 24, 1)
-		x.expect(kv.CodeOK, x.root, kv.Revoke{ID: 1})
-	},
-	"expiry": func(x *table) {
-		x.expect(kv.CodeOK, x.root, kv.Grant{ID: 1, TTL: kv.MinTTL})
-		x.putMany(x.root, 8, 1)
-		for end := x.wall + 1000*kv.MinTTL; x.Due() < end; x.batch() {
-			x.wall = x.Due()
-		}
-		x.wall = x.Due()
-	},
-	"compaction": func(x *table) {
-		x.putMany(x.root, 32, 0)
-		x.expect(kv.CodeOK, x.root, kv.Compact{Revision: int64(x.version(x.root))})
-	},
-	"history of a shard": func(x *table) {
-		x.Sessions.Expiry *= 100 // the history lasts for hours
-		x.putMany(x.root, 32, 0)
-		const period = 3_600_000 // the default of table-history
-		x.wall += period
-		x.batch()
-		x.wall += period
-	},
-	"shortened history": func(x *table) {
-		x.expect(kv.CodeOK, x.root, kv.SetRetention{Millis: kv.AllHistory})
-		x.putMany(x.root, 32, 0)
-		x.wall += 3000
-		x.expect(kv.CodeOK, x.root, kv.SetRetention{Millis: kv.MinHistory})
-	},
-	"defragmentation": func(x *table) { x.expect(kv.CodeOK, x.root, kv.Sweep{Defragment: true}) },
-	"drop":            func(x *table) { x.expect(kv.CodeOK, x.root, kv.Drop{}) },
-	"split": func(x *table) {
-		x.putMany(x.root, 8, 0)
-		x.order(directory.SplitShard{Levels: 1})
-	},
-}
-
-func TestDeferredWorkIsChargedToItsKey(t *testing.T) {
-	for name, cause := range deferredWork {
-		t.Run(name, func(t *testing.T) {
-			x, charged, other := newTable(t, 0, 0), map[auth.PublicKey]int{}, directorytest.Signer(3).Public()
-			x.Control().Policy.Put(directory.Client{Key: other, Rights: directory.Write})
-			x.OnWork(func(client auth.PublicKey, units int) { charged[client] += units })
-			cause(x)
-			clear(charged)
-			_, parts := x.transaction(x.root, right, kv.Txn{}, kv.Txn{})
-			x.batch(x.next(x.root, 3, parts[0].Encode())) // another key has the keyspace review its parts
-			x.finish()
-			x.batch(x.next(left, 2, get("k").Encode()), x.next(left, 2, get("k").Encode()), x.next(left, 3, get("k").Encode()))
-			if own := charged[x.client.Public()]; own < instalment/4 || own > instalment || charged[other] > 0 {
-				t.Errorf("the next slot charges the key %d units, and the other key has paid %d", own, charged[other])
-			}
-		})
-	}
-}
-
-func TestLaterWriterInheritsNoBacklog(t *testing.T) {
-	x, other := newTable(t, 0, 0), directorytest.Signer(3).Public()
-	x.Control().Policy.Put(directory.Client{Key: other, Rights: directory.Write})
-	x.OnWork(func(client auth.PublicKey, units int) {
-		if client == other {
-			t.Errorf("the other key is charged %d units", units)
-		}
-	})
-	x.putMany(left, 56, 0)
-	x.expect(kv.CodeOK, left, kv.DeleteRange{Interval: kv.Prefix([]byte("key"))})
-	for range 4 {
-		x.batch(x.next(left, 3, puts("z", "v").Encode()))
 	}
 }

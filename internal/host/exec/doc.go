@@ -37,7 +37,7 @@
 //
 //   - The expiry of leases and logins, the counts and tombstones of large deletes, the sweep of history and the deletion
 //     of a dropped keyspace's rows go on in later slots, in which keyspaces take turns (dueturns.go). Their measured cost
-//     becomes a debt (debts.go).
+//     becomes a debt.
 //   - Splits and defragmentations run one at a time. A split is charged by its measured cost, and a defragmentation by
 //     a fixed one.
 //   - The parts of transactions cause notices, reviews and fences, which twophase.Allowance bounds. An aborted part is
@@ -46,8 +46,7 @@
 //     most 2,048 fences in a keyspace, and newkeyspaces.go bounds the keyspaces that it begins to use.
 //   - Writes during a move are copied again, which the move's throttle bounds and charges by bytes.
 //
-// The debts and the pacing of parts (partpacer.go) are local, so they need no protocol version. A faulty replica can
-// relay requests past that pacing.
+// Execution only reports those costs. Package local keeps the debts, and paces the parts.
 //
 // # Protocol versions
 //
@@ -57,7 +56,8 @@
 //
 // # The packages above
 //
-// Package reads answers unordered reads. It gets [ReadOnly] rows, and the [Report] of each slot.
+// What may change in any release is not here. Package local has a replica's heuristics, and package reads answers
+// unordered reads. Both get [ReadOnly] rows, and the [Report] of each committed slot.
 //
 // Package offline recovers and migrates a state on which no replica runs. It writes through an [Editor], has a
 // [Repair] make this package's own rows agree after a loss, and follows the replayed slots as a [Supervisor].
@@ -72,6 +72,6 @@
 //   - Only Execute writes, apart from an [Editor] of an offline state.
 //   - The work of a batch is bounded [I9].
 //   - What a request causes in later slots is bounded (allowances.go, dueturns.go), and charged to its
-//     client key (debts.go).
+//     client key.
 //   - A released version never changes. Its results, costs and refusal texts are all replicated.
 package exec

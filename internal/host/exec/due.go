@@ -34,10 +34,13 @@ const (
 )
 
 // NextSlot returns the earliest of Due, SweepDue and the time of a deferred boundary.
-func (x *Executor) NextSlot() int64 { return earlier(earlier(x.Due(), x.SweepDue()), x.boundaryDue()) }
+func (x *Executor) NextSlot(pausedUntil int64) int64 {
+	return earlier(earlier(x.Due(pausedUntil), x.SweepDue()), x.boundaryDue())
+}
 
 // Due is the time of the clocks at which something other than a session falls due next, 0 if nothing does.
-func (x *Executor) Due() int64 {
+// The machine's deadlines count from pausedUntil on, which is 0 or a time like DueWork.Now.
+func (x *Executor) Due(pausedUntil int64) int64 {
 	if x.state.Partial {
 		return 0
 	}
@@ -45,7 +48,7 @@ func (x *Executor) Due() int64 {
 	if _, timed := x.Machine.(machine.Timed); !timed {
 		due = 0
 	} else if due != 0 {
-		due = max(due, x.state.derived.backoff.until)
+		due = max(due, pausedUntil)
 	}
 	return x.authority().wakeTime(due)
 }
@@ -103,16 +106,16 @@ func (x *Executor) expire(t *tracked, next int64) (due [][]byte) {
 
 // expireIn takes one step of what is due in each of some keyspaces.
 func (x *Executor) expireIn(t *tracked, m machine.Timed, due [][]byte) {
-	t.expiring = &x.state.derived.backoff.pass
+	t.expiring = &t.report.Due
 	for _, keyspace := range due {
 		if !t.spent() && !t.hidden(keyspace, t.control) && !(t.yields && t.purges(keyspace)) && !t.commits.paused(keyspace) {
 			t.running = keyspace
 			before := t.cost
 			x.callsIn(t, keyspace).expire(m, t.metered(keyspace), x.authority().deadlineTime(keyspace))
 			t.expiring.stepped(keyspace, t.cost-before)
-			t.debts.billPayer(keyspace, t.cost-before)
+			t.report.deferred(DeferredWork{Keyspace: keyspace, Cost: t.cost - before})
 		} else {
-			t.expiring.deferred = true
+			t.expiring.Skipped = true
 		}
 	}
 	t.continueDeletions(m, due)

@@ -61,7 +61,7 @@ func (x *Executor) expireInTurns(t *tracked, m machine.Timed, now int64) (served
 	for _, key := range entries {
 		if len(served) == mostDue || t.cost > limit || t.spent() {
 			t.groupSessions().Set([]byte{rowDuePass}, codec.Encode(&pass))
-			x.state.derived.backoff.pass.goesOn = true
+			t.report.Due.GoesOn = true
 			return served
 		}
 		served, pass.last = append(served, key[indexHead:]), string(key)

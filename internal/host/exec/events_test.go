@@ -97,8 +97,8 @@ func TestAQueryOfEventsNeedsNeitherRoomNorTheRightToWrite(t *testing.T) {
 	l.ask(l.request(1, 1, post))
 	for reads, q := range map[bool]*message.Request{true: l.request(1, 2, query), false: l.request(1, 2, query, post)} {
 		call := l.authority().newCall(q.Keyspace, q.Client, protocol.Newest)
-		if allowed, growth := onlyReads(l.Machine, call, q), l.Growth(q); allowed != reads || (growth == NoGrowth) != reads {
-			t.Errorf("%d operations: a read-only key may send them: %t; growth: %d", q.Count, allowed, growth)
+		if allowed, grows := onlyReads(l.Machine, call, q), Above.NeedsRoom(l.Executor, q); allowed != reads || grows == reads {
+			t.Errorf("%d operations: a read-only key may send them: %t; they need room: %t", q.Count, allowed, grows)
 		}
 	}
 }

@@ -11,7 +11,11 @@ func TestSearchForIdleSessionsIsChargedToTheirKey(t *testing.T) {
 	for range budgetedRecords {
 		b.ask(b.first(0, "x"))
 	}
-	b.OnWork(func(client auth.PublicKey, units int) { charged[client] += units })
+	b.onReport = func(r *Report) {
+		for _, e := range r.Evictions {
+			charged[e.Client] += e.Cost
+		}
+	}
 	b.wall += 2 * idleMillis
 	if b.ask(b.first(0, "x")); charged[b.client.Public()] == 0 {
 		t.Error("the search was free")

@@ -26,7 +26,6 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	previous := g.Time
 	t, changed := x.executeRequests(o)
 	t.commits.endSlot()
-	x.partsExecuted(o.Requests)
 	changed = append(changed, t.alsoChanged...)
 	changed = append(changed, x.authority().runTask(t)...)
 	out.Defragment = x.saveUsage(t)
@@ -44,6 +43,7 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	if out.Boundary {
 		g.bytes, g.boundary, g.since = 0, g.Seq, g.Time
 	}
+	x.reportDue(&out.Report.Due)
 	x.endTrail(t.trail)
 	if x.supervisor != nil {
 		x.supervisor.Executed(Editor{x, t}, changed)
@@ -53,7 +53,6 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 
 // executeRequests is the part of a slot that decides its replies. It returns the keyspaces that may have changed.
 func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byte) {
-	x.readAheadOfBatch(o.Requests)
 	g := &x.state.Record
 	next, previous := x.nextDue(), g.Time
 	g.Seq, g.History = uint64(o.Seq), o.History
@@ -61,8 +60,7 @@ func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byt
 	g.protocol = x.Protocol()
 	g.RaiseMachine(x.MachineVersion())
 	t = x.track()
-	t.subscribers, t.debts = x.subscribers, x.beginDebts()
-	t.report = &x.out.Report
+	t.subscribers, t.report = x.subscribers, &x.out.Report
 	t.present, t.history, t.trail = o.Time, o.History, x.beginTrail(o)
 	t.yields = len(o.Requests) > 0 && g.Time/splitInterval == previous/splitInterval
 	x.authority().beginSlot(t)
@@ -90,7 +88,6 @@ func (x *Executor) EndSlot() {
 	out.Replies, out.Postponed = out.Replies[:0], out.Postponed[:0]
 	out.Report.reset()
 	x.state.Rows.EndSlot(x.state.Seq, x.state.Encode())
-	x.reviewDue()
 }
 
 // admitRequest returns the session of an ordered request, and answers one that is not to run.
@@ -134,7 +131,7 @@ func (x *Executor) executeRequest(t *tracked, q *message.Request) {
 	rows := t.metered(q.Keyspace)
 	call := x.authority().orderedCall(t, q)
 	var w wire.Writer
-	left, begun, ops := message.MaxResult-4*q.Count, 0, x.orderedOps
+	left, begun, answered := message.MaxResult-4*q.Count, 0, 0
 	cost, replaced := t.cost, t.replaced // what stands before it in the batch cuts no request short
 	before := rows.usage.causes()
 	t.uncharged = 0
@@ -161,7 +158,7 @@ func (x *Executor) executeRequest(t *tracked, q *message.Request) {
 			message.EncodeLeftOut(&w)
 			return
 		} else {
-			x.orderedOps++
+			answered++
 		}
 		if len(result) > left {
 			result = nil // too large: an empty result says so
@@ -170,22 +167,18 @@ func (x *Executor) executeRequest(t *tracked, q *message.Request) {
 		message.EncodeResults(&w, result)
 		t.auditOp(q, op, w.B[len(w.B)-len(result):], message.Done) // the machine may reuse its buffer
 	})
-	if x.orderedOps > ops {
-		x.traffic.count(wire.Digest(rows.prefix[1:]), x.orderedOps-ops, t.cost-cost)
-	}
-	if !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
-		x.ReportUse(attribution.Use{Client: q.Client, Keyspace: q.Keyspace, Calls: begun, Cost: t.cost - cost, Costly: costly})
-	}
+	use := Use{Request: q, Hash: wire.Digest(rows.prefix[1:]), Operations: answered,
+		Use: attribution.Use{Client: q.Client, Keyspace: q.Keyspace, Calls: begun, Cost: t.cost - cost, Costly: costly}}
 	result := message.Reply{Status: message.Done, Seq: message.Seq(x.state.Seq), Digest: message.ResultDigest(w.B), Full: true, Result: w.B}
 	old := *s
 	s.save(space, q, &result, x.state.Time, t.present)
 	if t.has(protocol.ManySessions) {
 		x.countResults(space, q, old.cached, s.cached)
 	}
-	x.noteGrowth(q, &old, s)
-	extra := ExtraWork(t.cost-cost-t.uncharged, begun, len(q.Frame().Raw()))
-	x.noteWork(q, extra)
-	x.Charge(q.Client, extra+t.debts.afterRequest(q.Client, rows.usage, before))
+	use.ResultGrowth = s.resultBytes() - old.resultBytes()
+	use.Extra = ExtraWork(t.cost-cost-t.uncharged, begun, len(q.Frame().Raw()))
+	use.noteCauses(rows.usage, before)
+	t.report.Uses = append(t.report.Uses, use)
 	x.reply(q, result)
 }
 

@@ -12,9 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
-	"github.com/tagma-db/tagma/internal/state/attribution"
 	"github.com/tagma-db/tagma/internal/state/engine"
-	"github.com/tagma-db/tagma/internal/state/keyscan"
 	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
@@ -31,8 +29,7 @@ type Options struct {
 	Allowed    func(auth.PublicKey) bool // the clients of a group without a control state
 	Membership placement.Rules           // for changes of members in such a group
 
-	Audit  trail.Sink     // may be nil; it decides nothing, so replicas may differ in it
-	Hinter keyscan.Hinter // likewise
+	Audit trail.Sink // may be nil; it decides nothing, so replicas may differ in it
 }
 
 // State is a group's replicated state at one replica. Whoever owns the Executor opens,
@@ -62,13 +59,8 @@ type derived struct {
 		session *session
 	}
 
-	// These follow from the recent slots, and decide no result. The maps have at most one entry for each client key.
-	backoff     dueBackoff
-	allowances  map[auth.PublicKey][]byte // see slotClients
-	pacers      map[auth.PublicKey]*partPacer
-	debts       *debts
-	costlyUntil map[auth.PublicKey]int64 // see Renews
-	growth      map[auth.PublicKey]*resultGrowth
+	// allowances follow from the recent slots, and decide no result. Each client key has at most one.
+	allowances map[auth.PublicKey][]byte // see slotClients
 }
 
 // Replace says that the rows have jumped to the slot of a record, other than by execution.
@@ -97,18 +89,10 @@ type Executor struct {
 
 	subscribers Subscribers // see Feed; may be nil
 
-	onLimit   func(control.Limit, auth.PublicKey) // see OnLimit; may be nil
-	onStuck   func(keyspace []byte)               // see OnStuckDeadline; may be nil
-	onWork    func(auth.PublicKey, int)           // see OnWork; may be nil
-	onUse     func(attribution.Use)               // see OnUse; may be nil
-	contended func(auth.PublicKey) bool           // see SetContention; may be nil
-
-	orderedOps, readOps uint64 // see Operations
-	traffic             Traffic
-	splits              SplitCounts
-	transactions        twophase.Counts
-	notices             []twophase.Notice // see TakeNotices; at most maxNotices
-	opened              bool              // see HasNotices
+	splits       SplitCounts
+	transactions twophase.Counts
+	notices      []twophase.Notice // see TakeNotices; at most maxNotices
+	opened       bool              // see HasNotices
 }
 
 // New returns the Executor of a state. Only Protocol, Epoch and Over may be called before the
@@ -127,10 +111,6 @@ func (x *Executor) Epoch() directory.Epoch { return x.epoch }
 func (x *Executor) Over() bool {
 	return !x.state.Next.IsZero() && x.state.Seq != uint64(x.epoch.Config.Base.Seq)
 }
-
-// Operations counts the operations that the machine has run: those that were ordered, and
-// reads that were not.
-func (x *Executor) Operations() (ordered, reads uint64) { return x.orderedOps, x.readOps }
 
 // track returns the executed state, with no cost counted yet.
 func (x *Executor) track() *tracked {

@@ -217,7 +217,7 @@ func (t *tracked) continueDeletions(m machine.Machine, keyspaces [][]byte) {
 			t.discarding = t.discarding || u.unborn
 			before := t.cost
 			t.deleteKeyspace(m, u.hash)
-			t.debts.billPayer(keyspace, t.cost-before)
+			t.report.deferred(DeferredWork{Keyspace: keyspace, Cost: t.cost - before})
 		}
 	}
 }
@@ -247,4 +247,13 @@ func (t *tracked) eachKeyspace(visit func(hash wire.Digest)) {
 		_, after := t.scopeOf(hash, partMachine).bounds(nil, nil)
 		hash, found = t.nextKeyspace(after)
 	}
+}
+
+// KeyspaceAfter implements group.Sizer. Rows that are not counted yet are left out.
+func (t *tracked) KeyspaceAfter(previous wire.Digest) (hash wire.Digest, bytes int64, found bool) {
+	_, from := t.scopeOf(previous, partMachine).bounds(nil, nil)
+	if hash, found = t.nextKeyspace(from); found && !isInternal(hash) {
+		bytes = t.readUsage(hash).bytes
+	}
+	return hash, bytes, found
 }

@@ -5,8 +5,10 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/host/offline"
 	"github.com/tagma-db/tagma/internal/host/reads"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/internal/test/exectest"
 	"github.com/tagma-db/tagma/kv"
@@ -21,8 +23,12 @@ type reader struct {
 type subscriptions = reads.Subscriptions
 
 func init() {
+	exec.Above.Policy = func(x *exec.Executor) exec.Policy { return local.New(x) }
+	exec.Above.NeedsRoom = func(x *exec.Executor, q *message.Request) bool {
+		return local.New(x).Growth(q) != local.NoGrowth
+	}
 	exec.Above.Reads = func(x *exec.Executor) exec.Reads {
-		s := reads.New(x, nil)
+		s := reads.New(x, new(local.Accounts), nil)
 		return reader{s, s.Subscriptions(kv.Machine{}.ChangeSource())}
 	}
 	exec.Above.Bump = func(x *exec.Executor, s *exec.State, m machine.Bumper, b machine.Bump, version int) {

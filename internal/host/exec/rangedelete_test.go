@@ -3,7 +3,6 @@ package exec
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -19,16 +18,22 @@ func TestLargeDeleteTakesBoundedSlots(t *testing.T) {
 		}
 		x.expect(kv.CodeOK, left, op)
 	}
-	charged := 0
-	x.OnWork(func(_ auth.PublicKey, units int) { charged += units })
-	owed := func() int { return charged + x.state.derived.debts.of(x.client.Public()).units }
+	owed := 0
+	x.onReport = func(r *Report) {
+		for _, u := range r.Uses {
+			owed += u.Extra
+		}
+		for _, w := range r.Deferred {
+			owed += ExtraWork(w.Cost, 1, 0)
+		}
+	}
 	op := kv.DeleteRange{Interval: kv.Prefix([]byte{1})}
 	for slots, before := 0, 0; ; slots++ {
 		r, answered := x.try(left, op)
-		if work := owed() - before; work > maxDueCost*5/8 {
+		if work := owed - before; work > maxDueCost*5/8 {
 			t.Fatalf("I9: slot %d costs %d", slots, work)
 		}
-		if before = owed(); !answered && slots < 20 {
+		if before = owed; !answered && slots < 20 {
 			continue
 		}
 		if reply, _ := r.Reply.(kv.DeleteReply); reply.Deleted != keys || slots < 3 {
@@ -36,8 +41,8 @@ func TestLargeDeleteTakesBoundedSlots(t *testing.T) {
 		}
 		break
 	}
-	if owed() < keys*6000/64 {
-		t.Errorf("the client is charged only %d for its count", owed())
+	if owed < keys*6000/64 {
+		t.Errorf("the client is charged only %d for its count", owed)
 	}
 	if reply := x.expect(kv.CodeOK, left, op).Reply.(kv.DeleteReply); reply.Deleted != 0 {
 		t.Errorf("a repetition deletes %d keys", reply.Deleted)

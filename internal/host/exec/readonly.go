@@ -1,9 +1,12 @@
 package exec
 
 import (
+	"iter"
+
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/keyscan"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 )
 
@@ -65,7 +68,8 @@ func (x *Executor) OpenRead(keyspace []byte, pinned bool) (r ReadOnly, c Conditi
 	if s != nil {
 		t.stamped = s.StampedSince(nil)
 	}
-	r.scoped, c = t.scope(keyspace, partMachine), Condition{Deleting: u.deleting, Enlisted: u.enlisted, Closed: u.closed(s)}
+	r.scoped = t.scope(keyspace, partMachine)
+	c = Condition{Deleting: u.deleting, Enlisted: u.enlisted, Closed: u.closed(s)}
 	if u.transacts {
 		c.Ledger = x.ledgerIn(&tracked{store: t.store, version: t.version}, keyspace)
 	}
@@ -99,3 +103,18 @@ func (r *ReadOnly) Add(_, _ []byte) { r.Wrote = true }
 
 // Delete implements machine.Rows.
 func (r *ReadOnly) Delete([]byte) { r.Wrote = true }
+
+// Empty reports whether the keyspace has no row of the machine.
+func (r *ReadOnly) Empty() bool { return r.empty() }
+
+// ReadAhead implements keyscan.ReadAheader.
+func (s *scoped) ReadAhead(hints iter.Seq[keyscan.Hint]) {
+	if !s.store.ReadsAreSlow() {
+		return
+	}
+	var list []engine.Hint
+	for h := range hints {
+		list = append(list, engine.Hint{Scope: s.prefix, Hint: h})
+	}
+	s.store.ReadAhead(list)
+}

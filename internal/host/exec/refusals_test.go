@@ -45,7 +45,7 @@ func TestOnlyOneChangeOfMembersInASlot(t *testing.T) {
 	operator, first := directorytest.Signer(9), directorytest.NewGroup(wire.Digest{1}, 0).Epoch
 	o := Options{Machine: counter{}, Verifier: auth.Ed25519{}, Sessions: testSessions, Founded: protocol.Oldest, Allowed: func(auth.PublicKey) bool { return true },
 		Membership: placement.Rules{Operators: []auth.PublicKey{operator.Public()}}}
-	l := &solo{New(o, &State{Rows: newEngine(t)}, *first), t, operator, 1_000_000_000}
+	l := &solo{Executor: New(o, &State{Rows: newEngine(t)}, *first), t: t, client: operator, wall: 1_000_000_000}
 	var next []*placement.Configuration
 	var ops [][]byte
 	for seat := range 2 {

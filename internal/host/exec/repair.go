@@ -79,11 +79,12 @@ func (r *Repair) part(t *tracked, hash wire.Digest, part byte, pause func()) *lo
 }
 
 func (r *Repair) readAgenda(t *tracked) {
+	early := indexKey(rowDueAt, r.x.state.Time/2, nil) // long before any deadline
 	t.scope(nil, partMachine).Scan([]byte{rowDueAt}, nil, func(key, _ []byte) bool {
 		name := bytes.Clone(key[indexHead:])
 		a := r.agenda[sha256.Sum256(name)]
 		a.name, a.entries = name, append(a.entries, bytes.Clone(key))
-		a.urgent = a.urgent || key[0] == rowDueAt && bytes.Compare(key, indexKey(rowDueAt, r.x.state.Time/2, nil)) < 0 // long before any deadline
+		a.urgent = a.urgent || key[0] == rowDueAt && bytes.Compare(key, early) < 0
 		a.open, a.enlisted = a.open || key[0] == rowLedgerOpen, a.enlisted || key[0] == rowEnlisted
 		r.agenda[sha256.Sum256(name)] = a
 		return true

@@ -222,8 +222,8 @@ func (t *tracked) finishRestore(m machine.Restorer, call machine.Call, s control
 	t.setRestoreState(rows.usage.hash, s)
 }
 
-// loadsPage reports whether a request to the cluster keyspace adds restored rows.
-func (x *Executor) loadsPage(q *message.Request) (loads bool) {
+// LoadsPage reports whether a request to the cluster keyspace adds restored rows.
+func (x *Executor) LoadsPage(q *message.Request) (loads bool) {
 	q.Each(func(raw []byte) {
 		group, _ := control.PeekOp(raw)
 		op, _ := decodeRestore(group, raw, x.Protocol())

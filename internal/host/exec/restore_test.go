@@ -243,11 +243,11 @@ func TestRestoreHidesItsStateFromAConfinedKey(t *testing.T) {
 
 func TestRestoredPagesNeedRoomOnTheDisk(t *testing.T) {
 	l := newRestoring(t)
-	for want, op := range map[Growth]control.Restore{Grows: l.pages[0], NoGrowth: {Step: control.RestoreCancel}} {
+	for want, op := range map[bool]control.Restore{true: l.pages[0], false: {Step: control.RestoreCancel}} {
 		op.Keyspace = []byte("space")
 		q := message.NewRequest(l.epoch.Config, l.operator, message.Request{Number: 1, Keyspace: pbft.ClusterKeyspace}, [][]byte{control.EncodeOp(1, &op)})
-		if got := l.Growth(q); got != want {
-			t.Errorf("step %d has the growth %v, want %v", op.Step, got, want)
+		if got := Above.NeedsRoom(l.Executor, q); got != want {
+			t.Errorf("step %d needs room: %t", op.Step, got)
 		}
 	}
 }

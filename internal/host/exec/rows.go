@@ -64,10 +64,9 @@ type tracked struct {
 	tentative *tentativeRun // nil unless store is an overlay
 	trail     *trail.Slot   // nil unless an audit log wants the events
 	running   []byte        // the keyspace of the present request or expiry
-	expiring  *dueWork      // nil except in the steps of what is due
+	expiring  *DueWork      // nil except in the steps of what is due
 
-	debts     *debts // nil outside a committed slot
-	uncharged int    // of cost, what the present request has spent on the parts of others
+	uncharged int // of cost, what the present request has spent on the parts of others
 
 	subscribers Subscribers // nil outside a committed slot
 	report      *Report     // nil outside a slot

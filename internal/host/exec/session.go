@@ -418,25 +418,22 @@ func (x *Executor) look(q *message.Request) *session {
 	return looked.session
 }
 
-// Judge serves pbft.Judge from the executed state.
-func (x *Executor) Judge(q *message.Request, now int64) pbft.Admission {
+// Judge serves pbft.Judge from the executed state. full says that the request waits for control.LimitSessions.
+func (x *Executor) Judge(q *message.Request, now int64) (a pbft.Admission, full bool) {
 	if x.state.Partial {
-		return pbft.NotNow
+		return pbft.NotNow, false
 	}
 	switch x.look(q).verdict {
 	case verdictRun:
-		return pbft.Admissible
+		return pbft.Admissible, false
 	case verdictLater: // a new session, or too early
 		s := x.openSession(x.read(q), q, now)
-		if s.full {
-			x.Reached(control.LimitSessions, q.Client)
-		}
 		if s.verdict == verdictLater {
-			return pbft.NotNow
+			return pbft.NotNow, s.full
 		}
-		return pbft.Admissible // if it has expired, the order will say so
+		return pbft.Admissible, false // if it has expired, the order will say so
 	}
-	return pbft.Executed
+	return pbft.Executed, false
 }
 
 // Answer returns the answer to a request that has executed or never can, with the full

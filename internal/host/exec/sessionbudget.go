@@ -77,12 +77,12 @@ func (x *Executor) addRecord(rows *scoped, q *message.Request) (added bool) {
 	if c.sessions >= most {
 		before := rows.t.cost
 		c.evictIdle(rows, q, max(most/batchShare, 1), x.state.Time, rows.t.present)
-		x.Charge(q.Client, rows.t.cost-before)
+		x.out.Report.Evictions = append(x.out.Report.Evictions, Eviction{q.Client, rows.t.cost - before})
 	}
 	if added = c.sessions < most; added {
 		c.sessions++
 	} else {
-		x.Reached(control.LimitSessions, q.Client)
+		x.out.Report.reached(control.LimitSessions, q.Client)
 	}
 	rows.Set(clientKey(q), c.encode())
 	return added
@@ -116,7 +116,7 @@ func (x *Executor) countResults(rows machine.Rows, q *message.Request, before, a
 			if other := sessionOf(s.key); other != q.Session && resultUnits(s.cached) > 0 {
 				dropResults(rows, &message.Request{Client: q.Client, Session: other})
 				c.results -= resultUnits(s.cached)
-				x.Reached(control.LimitSessionResults, q.Client)
+				x.out.Report.reached(control.LimitSessionResults, q.Client)
 			}
 		}
 	}
@@ -132,4 +132,37 @@ func dropResults(rows machine.Rows, q *message.Request) {
 		s.drop(rows, q, number, false)
 	}
 	rows.Set(key, s.encode())
+}
+
+// resultRowBytes is about what the row of a result takes with its key, and without the result.
+const resultRowBytes = 256
+
+// resultBytes leaves out the row of the last result, which every session has.
+func (s *session) resultBytes() int64 {
+	return int64(s.cached + resultRowBytes*(max(s.top, s.acked+1)-(s.acked+1)))
+}
+
+// KeySessions are the sessions of a request's key in its keyspace, in the executed state.
+type KeySessions struct {
+	x *Executor
+	q *message.Request
+}
+
+// SessionsOf returns those of a request.
+func (x *Executor) SessionsOf(q *message.Request) KeySessions { return KeySessions{x, q} }
+
+// Count returns how many have a record.
+func (k KeySessions) Count() int { return clientOf(k.x.read(k.q), k.q).sessions }
+
+// Opens reports whether the request's own session has no record yet.
+func (k KeySessions) Opens() bool { return k.x.look(k.q).fresh }
+
+// CachedBytes returns the size of their results. It reads every record.
+func (k KeySessions) CachedBytes() (kept uint64) {
+	lo := append([]byte{rowSession}, k.q.Client[:]...)
+	k.x.read(k.q).Scan(lo, after(lo), func(_, value []byte) bool {
+		kept += decodeSession(value).cached
+		return true
+	})
+	return kept
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
@@ -35,7 +34,11 @@ func newBudgeted(t *testing.T) *budgeted {
 	b := &budgeted{reached: map[control.Limit]int{}}
 	b.solo = newSolo(t, sized{&b.runs})
 	b.Sessions.Bytes = 2 * budgetedRecords * recordBytes
-	b.OnLimit(func(l control.Limit, _ auth.PublicKey) { b.reached[l]++ })
+	b.onReport = func(r *Report) {
+		for _, l := range r.Limits {
+			b.reached[l.Limit]++
+		}
+	}
 	return b
 }
 
@@ -71,10 +74,10 @@ func TestNewSessionWaitsWhileAllAreInUse(t *testing.T) {
 	b := newBudgeted(t)
 	all := b.open(budgetedRecords, "x")
 	late := b.expect(b.first(0, "x"), message.Refused)
-	if b.Judge(late, b.wall) != pbft.NotNow || b.reached[control.LimitSessions] != 2 {
+	if a, full := b.Judge(late, b.wall); a != pbft.NotNow || !full || b.reached[control.LimitSessions] != 1 {
 		t.Errorf("a newcomer is ordered again at once, or was not counted: %v", b.reached)
 	}
-	if b.Judge(late, b.wall+fullMillis) != pbft.Admissible {
+	if a, _ := b.Judge(late, b.wall+fullMillis); a != pbft.Admissible {
 		t.Error("a newcomer cannot try again")
 	}
 	b.wall += idleMillis / 2
@@ -195,7 +198,7 @@ func TestSessionsDatedAheadTakeAtMostHalfOfTheRecords(t *testing.T) {
 	for range budgetedRecords / 2 {
 		b.expect(b.first(10*futureBound, "x"), message.Done)
 	}
-	if b.Judge(b.first(10*futureBound, "x"), b.wall) != pbft.NotNow {
+	if a, _ := b.Judge(b.first(10*futureBound, "x"), b.wall); a != pbft.NotNow {
 		t.Error("one more session of a fast clock is admitted")
 	}
 	b.open(1, "x")

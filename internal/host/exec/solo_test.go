@@ -42,6 +42,9 @@ type solo struct {
 	t      *testing.T
 	client auth.Signer
 	wall   int64
+
+	operations int           // that the machine has answered in committed slots
+	onReport   func(*Report) // may be nil
 }
 
 func newSolo(t *testing.T, m machine.Machine) *solo { return newSoloAt(t, m, protocol.Newest) }
@@ -56,7 +59,7 @@ func newSoloAt(t *testing.T, m machine.Machine, version int) *solo {
 		Groups: []directory.FoundingGroup{{ID: 1, Ranges: directory.Ranges{{Hi: directory.Space}}}}}
 	f.Policy.Put(directory.Client{Key: client.Public(), Rights: directory.AdminAt(version)})
 	o := Options{Machine: m, Verifier: auth.Ed25519{}, Sessions: testSessions, Founded: version, Founding: f}
-	return &solo{New(o, &State{Rows: newEngine(t)}, epoch), t, client, 1_000_000_000}
+	return &solo{Executor: New(o, &State{Rows: newEngine(t)}, epoch), t: t, client: client, wall: 1_000_000_000}
 }
 
 func newEngine(t *testing.T) *engine.Engine {
@@ -91,6 +94,12 @@ func (l *solo) sign(q message.Request, ops ...string) *message.Request {
 func (l *solo) batch(requests ...*message.Request) []Reply {
 	out := l.Execute(&pbft.Ordered{Seq: message.Seq(l.state.Seq + 1), Time: l.wall, Requests: requests})
 	defer l.EndSlot()
+	for _, u := range out.Report.Uses {
+		l.operations += u.Operations
+	}
+	if l.onReport != nil {
+		l.onReport(&out.Report)
+	}
 	return slices.Clone(out.Replies)
 }
 
@@ -116,3 +125,9 @@ func (l *solo) done(q *message.Request, want string) {
 func (l *solo) version(keyspace []byte) uint64 {
 	return l.Machine.(machine.Reader).Version(new(l.Rows(keyspace)))
 }
+
+// Due is that of a replica which never pauses.
+func (l *solo) Due() int64 { return l.Executor.Due(0) }
+
+// NextSlot is also that of a replica which never pauses.
+func (l *solo) NextSlot() int64 { return l.Executor.NextSlot(0) }

@@ -174,7 +174,7 @@ func (c *controlled) runSplit(t *tracked, order directory.Split, task uint64) (c
 	case s.stage != stageCleaning:
 		before := t.cost
 		s.advance()
-		t.debts.billPayer(s.names[0], t.cost-before)
+		t.report.deferred(DeferredWork{Keyspace: s.names[0], Cost: t.cost - before})
 	}
 	if c.state.Worked(done); !done {
 		t.env.Control.Set(splitKey, codec.Encode(s.splitting))

@@ -168,8 +168,8 @@ func TestSweepGoesOnAfterTheClocksGoBack(t *testing.T) {
 		t.Helper()
 		l.wall = began
 		l.batch(requests...)
-		if ordered, _ := l.Operations(); ordered != uint64(len(requests)) {
-			t.Fatalf("I3: %d requests have executed %d times", len(requests), ordered)
+		if l.operations != len(requests) {
+			t.Fatalf("I3: %d requests have executed %d times", len(requests), l.operations)
 		}
 	}
 	replay()

@@ -26,7 +26,7 @@ func TestTentativeLeavesNoTrace(t *testing.T) {
 	if replies := l.tentative(dropped); len(replies) != 1 {
 		t.Fatalf("%d tentative replies", len(replies))
 	}
-	if _, cached := l.Answer(dropped); cached || l.state.Record != record || l.orderedOps != 1 {
+	if _, cached := l.Answer(dropped); cached || l.state.Record != record || len(l.out.Report.Uses) != 0 {
 		t.Error("the tentative execution shows in the state")
 	}
 	batch := []*message.Request{l.request(2, 1, "b"), l.request(1, 2, "c")}

@@ -21,7 +21,7 @@ var tenant, tenantHash = []byte("tenant"), sha256.Sum256([]byte("tenant"))
 
 // inSlot runs do as one slot of a protocol version.
 func (h *solo) inSlot(version int, do func(*tracked)) {
-	x := &tracked{store: h.state.Rows, version: version}
+	x := &tracked{store: h.state.Rows, version: version, report: &Report{}}
 	do(x)
 	h.saveUsage(x)
 	h.state.Rows.EndSlot(0, nil)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
@@ -65,7 +66,7 @@ func TestLeastAllowanceHasRoomForOneWideTransaction(t *testing.T) {
 	x := newTable(t, 0, 0)
 	x.exhaustAllowance()
 	keyspaces, part := x.widePuts(twophase.MaxParts, message.MaxKeyspace)
-	last := len(keyspaces) - 1
+	last, policy := len(keyspaces)-1, Above.Policy(x.Executor)
 	for i, keyspace := range keyspaces {
 		if i == last {
 			_, narrow := x.transaction(right, left, kv.Txn{}, kv.Txn{})
@@ -74,10 +75,11 @@ func TestLeastAllowanceHasRoomForOneWideTransaction(t *testing.T) {
 			x.expect(kv.CodeTooManyLocks, keyspaces[0], second)
 		}
 		q := x.next(keyspace, 2, part.Encode())
-		if !x.AdmitsParts(q, 0, x.wall) {
+		if !policy.AdmitsParts(q, 0, x.wall) {
 			t.Fatalf("part %d has to wait", i)
 		}
 		x.batch(q)
+		policy.Executed(&pbft.Ordered{Requests: []*message.Request{q}}, &Report{})
 	}
 	for _, keyspace := range keyspaces {
 		x.requireValue(keyspace, "k", string(part.Part.Then[0].(kv.Put).Value))
@@ -93,17 +95,5 @@ func TestLongManifestEndsNoLocksBeforeProtocol7(t *testing.T) {
 				t.Errorf("under version %d, a closed keyspace answers a %T: %t", version, op, got)
 			}
 		}
-	}
-}
-
-func TestNarrowPartsArePacedWithoutTheRoomOfWideOnes(t *testing.T) {
-	x := newTable(t, 0, 0)
-	x.exhaustAllowance()
-	allowance, admitted := x.readAllowance(x.track(), x.client.Public(), x.wall), 0
-	for q := x.wideParts(left, 1); x.AdmitsParts(q, 0, x.wall); {
-		admitted++
-	}
-	if most := allowance.Free()/(twophase.NarrowParts-1) + excessBurst/excessRequest; admitted > most {
-		t.Errorf("%d requests were admitted; want at most %d", admitted, most)
 	}
 }

@@ -160,7 +160,8 @@ func (m *Mending) HoldsSplit(s exec.SplitProgress) bool {
 		return m.damage.Touches(lo, slices.Concat(lo, bytes.Repeat([]byte{0xff}, sha256.Size)))
 	}
 	isMended := func(name []byte) bool { return m.keyspace(name) != nil }
-	if len(order) == 0 || !m.repair.SplitLost && !slices.ContainsFunc(order, isDamaged) && !slices.ContainsFunc(s.Names, isMended) {
+	damaged := m.repair.SplitLost || slices.ContainsFunc(order, isDamaged) || slices.ContainsFunc(s.Names, isMended)
+	if len(order) == 0 || !damaged {
 		return false
 	}
 	if m.split.order, m.split.task, m.split.move = order, task, state.Status.Move; len(s.Names) > 0 {
@@ -218,7 +219,8 @@ func (m *Mending) reviewMove(s *group.State) {
 		}
 	}
 	for _, r := range ranges {
-		lo, last := binary.BigEndian.AppendUint32([]byte{engine.SpaceRows}, uint32(r.Lo)), binary.BigEndian.AppendUint32([]byte{engine.SpaceRows}, uint32(r.Hi-1))
+		lo := binary.BigEndian.AppendUint32([]byte{engine.SpaceRows}, uint32(r.Lo))
+		last := binary.BigEndian.AppendUint32([]byte{engine.SpaceRows}, uint32(r.Hi-1))
 		if m.damage.Hides(lo, append(last, bytes.Repeat([]byte{0xff}, sha256.Size)...)) {
 			m.refuse(nil, beingMoved)
 		}

@@ -7,7 +7,8 @@ import (
 	"github.com/tagma-db/tagma/internal/state/twophase"
 )
 
-// budgeted is rows of which no more can be seen than a budget allows. What is made of them once that is negative is void.
+// budgeted is rows of which no more can be seen than a budget allows. What is made of them once
+// that is negative is void.
 type budgeted struct {
 	exec.ReadOnly
 	budget *int

@@ -69,7 +69,7 @@ func TestOnlyAServiceItselfIsReadInWorkers(t *testing.T) {
 		*service.Service
 		_ []int // so that it is not comparable
 	}
-	inWorkers := func(m machine.Machine) bool { return New(exectest.New(t, m).Executor, nil).IndexesReads() }
+	inWorkers := func(m machine.Machine) bool { return New(exectest.New(t, m).Executor, nil, nil).IndexesReads() }
 	if !inWorkers(s) {
 		t.Error("a service is not read in workers")
 	}

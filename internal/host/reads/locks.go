@@ -28,7 +28,8 @@ func (s *Server) searchLocks(now int64) (locks []control.Lock, cost int) {
 		return nil, 0
 	}
 	ledgers, records, places := 0, 0, map[[2]string]int{} // in locks, by both keyspaces
-	for l := s.x.NextOpenLedger(""); l != nil && ledgers < searchedLedgers && records < searchedRecords; l = s.x.NextOpenLedger(l.Keyspace) {
+	next := s.x.NextOpenLedger
+	for l := next(""); l != nil && ledgers < searchedLedgers && records < searchedRecords; l = next(l.Keyspace) {
 		if ledgers++; !l.Locked() {
 			continue
 		}
@@ -56,7 +57,8 @@ func (s *Server) searchLocks(now int64) (locks []control.Lock, cost int) {
 
 // ListLocks is Locks for an operator or a client, within the budget for unordered reads. It names
 // only keyspaces that the asker may read. owner gives a keyspace's group.
-func (s *Server) ListLocks(asker auth.PublicKey, now int64, owner func(keyspace []byte) uint64) (list []control.Lock, busy bool) {
+func (s *Server) ListLocks(asker auth.PublicKey, now int64, owner func(keyspace []byte) uint64) (
+	list []control.Lock, busy bool) {
 	state := s.x.Control()
 	if state == nil {
 		return nil, false

@@ -33,13 +33,15 @@ func (s *Server) Read(d *pbft.DueRead, self int) (message.ReadAnswer, control.Re
 
 // beginRead returns the run that completes the answer, or nil if the machine is not to be asked.
 // The caller closes the rows of a pinned run.
-func (s *Server) beginRead(d pbft.Reading, pinned bool, self int) (a message.ReadAnswer, reason control.Reason, run *readRun) {
+func (s *Server) beginRead(d pbft.Reading, pinned bool, self int) (
+	a message.ReadAnswer, reason control.Reason, run *readRun) {
 	items := make([]message.ReadItem, len(d.Read.Ops), len(d.Read.Ops)+1)
 	a = message.ReadAnswer{Nonce: d.Read.Nonce, Seq: message.Seq(s.x.Position().Seq), Items: items}
 	reason = s.x.FenceRead(d.Client, d.Read.Keyspace)
 	if reason == control.Denied {
 		for _, op := range d.Read.Ops {
-			s.x.Observe(trail.Event{Kind: trail.Read, Refusal: trail.Denied, Client: d.Client, Keyspace: d.Read.Keyspace, Op: op})
+			s.x.Observe(trail.Event{Kind: trail.Read, Refusal: trail.Denied, Client: d.Client,
+				Keyspace: d.Read.Keyspace, Op: op})
 		}
 	}
 	switch {

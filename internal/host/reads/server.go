@@ -3,6 +3,7 @@ package reads
 import (
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/readindex"
 )
@@ -22,7 +23,7 @@ const (
 // Server answers the unordered reads of one replica. It is not safe for concurrent use.
 type Server struct {
 	x        *exec.Executor
-	accounts *exec.Executor
+	accounts *local.Accounts
 	source   changes.Source // nil unless the machine is the key-value store
 
 	left     int                     // what reads may still cost in this round
@@ -33,8 +34,8 @@ type Server struct {
 }
 
 // New returns the Server of an Executor's state, at the start of a round. With a source, indexed reads see the past.
-func New(x *exec.Executor, source changes.Source) *Server {
-	return &Server{x: x, accounts: x, source: source, left: MaxCost}
+func New(x *exec.Executor, accounts *local.Accounts, source changes.Source) *Server {
+	return &Server{x: x, accounts: accounts, source: source, left: MaxCost}
 }
 
 // BeginRound renews the budget.

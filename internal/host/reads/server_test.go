@@ -2,6 +2,7 @@ package reads
 
 import (
 	"github.com/tagma-db/tagma/internal/host/exec"
+	"github.com/tagma-db/tagma/internal/host/local"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/test/exectest"
 	"github.com/tagma-db/tagma/kv"
@@ -13,10 +14,15 @@ var left = []byte("left")
 type served struct {
 	*exectest.Group
 	*Server
+	*local.Accounts
 }
 
 func serve(g *exectest.Group) *served {
-	s := New(g.Executor, kv.Machine{}.ChangeSource())
-	g.Executed = func(_ *pbft.Ordered, out *exec.Outcome) { s.Executed(&out.Report) }
-	return &served{g, s}
+	p := local.New(g.Executor)
+	s := New(g.Executor, &p.Accounts, kv.Machine{}.ChangeSource())
+	g.Executed = func(o *pbft.Ordered, out *exec.Outcome) {
+		p.Executed(o, &out.Report)
+		s.Executed(&out.Report)
+	}
+	return &served{g, s, &p.Accounts}
 }

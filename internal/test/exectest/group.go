@@ -131,7 +131,8 @@ func (x *Group) Ask(q *message.Request) exec.Reply {
 // Witness has the member state a fact, which then takes effect.
 func (x *Group) Witness(topic control.Topic, number uint64, v codec.Value) {
 	statements := []control.Statement{control.NewStatement(topic, 0, number, codec.Encode(v))}
-	x.Batch(x.Next(pbft.ClusterKeyspace, member, control.EncodeOp(1, &control.Witness{Epoch: 1, Statements: statements})))
+	op := control.EncodeOp(1, &control.Witness{Epoch: 1, Statements: statements})
+	x.Batch(x.Next(pbft.ClusterKeyspace, member, op))
 }
 
 // Until orders the slots that the group asks for, until a condition holds.
@@ -152,7 +153,7 @@ func (x *Group) Finish() {
 }
 
 func (x *Group) idle() bool {
-	due := x.Due()
+	due := x.Due(0)
 	return due == 0 || due > x.Wall
 }
 

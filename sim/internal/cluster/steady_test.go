@@ -37,7 +37,7 @@ var (
 		"caches of rows and tree nodes have a share of Options.Journal": {"rowstore.Values.", "rowstore.cachedValue.", "*rowstore.cachedValue",
 			"engine.cachedRow.", "engine.buffer.chunks", "packed."},
 		"each client key keeps its floor of sessions, its allowance and its pacer": {"rows of part 0 with tag 0x03", "rows of part 0 with tag 0x07",
-			"exec.derived.pacers", "*exec.partPacer"},
+			"local.Policy.pacers", "*local.partPacer"},
 	}
 	withCommands = growth{
 		"the rounds do not fill the rings of events in group 0": {"rows of part 1 with tag 0x50", "rows of part 1 with tag 0x51", "rows of space 09"},

@@ -18,6 +18,7 @@ import (
 // outside are the replicated state with its caches, the last slot's results, the control plane, and what a host's driver gives it.
 var outside = []string{"internal/host.Store", "internal/host.Options", "internal/host.Outbox", "internal/host.Log", "internal/base/auth.Signer", "internal/base/auth.Verifier",
 	"internal/host/exec.Options", "internal/host/exec.Outcome", "internal/host/exec.derived",
+	"internal/host/local.Policy",
 	"internal/state", "internal/cluster/directory", "internal/cluster/group", "machine"}
 
 // Auditor checks the replicas of one run.

@@ -1,10 +1,10 @@
-package exec
+package local
 
 import (
 	"bytes"
 
-	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host/exec"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
@@ -24,21 +24,18 @@ func FitsRenewal(f *wire.Frame) bool { return wire.SignedOverhead+len(f.Body) <=
 
 // Renews reports whether a request only renews leases, and is likely to be cheap. It may then wait for
 // a shared slot, and need not wait for its client's share. No result depends on it.
-func (x *Executor) Renews(q *message.Request) bool {
-	m, renews := x.Machine.(interface{ Renews(op []byte) bool })
+func (p *Policy) Renews(q *message.Request) bool {
+	m, renews := p.x.Machine.(interface{ Renews(op []byte) bool })
 	renews = renews && q.Count > 0 && FitsRenewal(q.Frame()) && !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace)
 	if renews {
 		q.Each(func(op []byte) { renews = renews && m.Renews(op) })
 	}
-	return renews && x.state.Time >= x.state.derived.costlyUntil[q.Client]
+	return renews && p.x.Position().Time >= p.costlyUntil[q.Client]
 }
 
-// noteWork learns from the extra work of a request.
-func (x *Executor) noteWork(q *message.Request, extra int) {
-	if d := &x.state.derived; extra > costlyRenewal && x.tentative == nil && x.Renews(q) {
-		if d.costlyUntil == nil {
-			d.costlyUntil = map[auth.PublicKey]int64{}
-		}
-		d.costlyUntil[q.Client] = x.state.Time + costlyMillis
+// noteRenewal learns from the extra work of a request.
+func (p *Policy) noteRenewal(u *exec.Use) {
+	if u.Extra > costlyRenewal && p.Renews(u.Request) {
+		p.costlyUntil[u.Client] = p.x.Position().Time + costlyMillis
 	}
 }

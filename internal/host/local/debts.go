@@ -1,4 +1,4 @@
-package exec
+package local
 
 import (
 	"crypto/sha256"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/host/exec"
 )
 
 // Amounts are cost units.
@@ -32,7 +33,7 @@ const (
 //  3. The key's next requests pay the debt in instalments, as extra work. They then yield to other
 //     clients, but a long compaction does not shut its client out.
 //
-// No result depends on debts, and a restart forgets them. The methods of a nil one do nothing.
+// No result depends on debts, and a restart forgets them.
 type debts struct {
 	seq           uint64                   // of the present slot
 	byClient      map[auth.PublicKey]*debt // at most one for each key that has had a request executed
@@ -49,19 +50,6 @@ type payer struct {
 	billedIn uint64 // the slot of the keyspace's last expensive step
 }
 
-// beginDebts returns the debts for the present slot, or nil if nobody is told of work.
-func (x *Executor) beginDebts() *debts {
-	if x.onWork == nil { // as in a tentative execution
-		return nil
-	}
-	d := &x.state.derived
-	if d.debts == nil {
-		d.debts = &debts{byClient: map[auth.PublicKey]*debt{}, payers: map[uint64]payer{}}
-	}
-	d.debts.seq = x.state.Seq
-	return d.debts
-}
-
 func (d *debts) of(client auth.PublicKey) *debt {
 	if d.byClient[client] == nil {
 		d.byClient[client] = &debt{}
@@ -70,13 +58,7 @@ func (d *debts) of(client auth.PublicKey) *debt {
 }
 
 // add leaves out what a plain operation may cost, which the request has paid in advance.
-func (d *debt) add(units int) { d.units = min(d.units+ExtraWork(units, 1, 0), maxDebt) }
-
-func (d *debts) bill(client auth.PublicKey, units int) {
-	if d != nil {
-		d.of(client).add(units)
-	}
-}
+func (d *debt) add(units int) { d.units = min(d.units+exec.ExtraWork(units, 1, 0), maxDebt) }
 
 func (d *debts) payerOf(keyspace wire.Digest) payer {
 	id := binary.BigEndian.Uint64(keyspace[:])
@@ -93,41 +75,32 @@ func (d *debts) setPayer(keyspace wire.Digest, p payer) {
 	d.payers[binary.BigEndian.Uint64(keyspace[:])] = p
 }
 
-// billPayer charges for a step of background work in a keyspace.
-func (d *debts) billPayer(keyspace []byte, units int) {
-	if d == nil || units <= plainCost {
+// bill charges for a step of deferred work.
+func (d *debts) bill(w *exec.DeferredWork) {
+	if w.Keyspace == nil {
+		d.of(w.Client).add(w.Cost)
 		return
 	}
-	hash := sha256.Sum256(keyspace)
+	if exec.ExtraWork(w.Cost, 1, 0) == 0 {
+		return
+	}
+	hash := sha256.Sum256(w.Keyspace)
 	if p := d.payerOf(hash); p.debt != nil {
-		p.add(units)
+		p.add(w.Cost)
 		d.setPayer(hash, payer{p.debt, d.seq})
 	}
 }
 
-// causes is what a request changes in a usage if it may cause work later.
-type causes struct {
-	bytes                int64
-	deleting, defragment bool
-}
-
-func (u *usage) causes() causes {
-	if u == nil {
-		return causes{}
-	}
-	return causes{u.bytes, u.deleting, u.defragment}
-}
-
 // afterRequest notes what a request has done to its keyspace, and returns the instalment that it pays.
-func (d *debts) afterRequest(client auth.PublicKey, u *usage, before causes) (units int) {
-	if d == nil || u == nil {
+func (d *debts) afterRequest(u *exec.Use) (units int) {
+	if !u.Metered {
 		return 0
 	}
-	own, after := d.of(client), u.causes()
-	if p := d.payerOf(u.hash); after != before && p.debt != own && p.billedIn != d.seq {
-		d.setPayer(u.hash, payer{debt: own})
+	own := d.of(u.Client)
+	if p := d.payerOf(u.Hash); u.Resized && p.debt != own && p.billedIn != d.seq {
+		d.setPayer(u.Hash, payer{debt: own})
 	}
-	if after.defragment && !before.defragment || after.deleting && !before.deleting {
+	if u.Reclaims {
 		own.add(defragmentCost)
 	}
 	if own.paidIn != d.seq {
@@ -135,4 +108,19 @@ func (d *debts) afterRequest(client auth.PublicKey, u *usage, before causes) (un
 		own.units, own.paidIn = own.units-units, d.seq
 	}
 	return units
+}
+
+// executed applies a slot's report in the order of its execution, and calls pay with each request's instalment.
+func (d *debts) executed(seq uint64, r *exec.Report, pay func(u *exec.Use, units int)) {
+	d.seq = seq
+	deferred := r.Deferred
+	for i := 0; ; i++ {
+		for ; len(deferred) > 0 && deferred[0].After == i; deferred = deferred[1:] {
+			d.bill(&deferred[0])
+		}
+		if i == len(r.Uses) {
+			return
+		}
+		pay(&r.Uses[i], d.afterRequest(&r.Uses[i]))
+	}
 }

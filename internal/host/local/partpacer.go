@@ -1,10 +1,8 @@
-package exec
+package local
 
 import (
-	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 )
@@ -48,8 +46,8 @@ func (p *partPacer) admits(links, free int, now uint64) bool {
 }
 
 // linksOf returns the links of all parts in a request.
-func (x *Executor) linksOf(q *message.Request) (links int) {
-	if m, ok := x.Machine.(twophase.Machine); ok && x.Has(protocol.Transactions) {
+func (p *Policy) linksOf(q *message.Request) (links int) {
+	if m, ok := p.x.Machine.(twophase.Machine); ok {
 		q.Each(func(op []byte) { links += m.PartLinks(q.Keyspace, op) })
 	}
 	return links
@@ -57,32 +55,28 @@ func (x *Executor) linksOf(q *message.Request) (links int) {
 
 // AdmitsParts reports whether the replica should take a request from its client now, as far as the
 // parts of transactions in it decide. A client that is alone never waits. Both times are milliseconds.
-func (x *Executor) AdmitsParts(q *message.Request, uptime uint64, wall int64) bool {
-	if x.state.Partial || x.contended != nil && !x.contended(q.Client) {
+func (p *Policy) AdmitsParts(q *message.Request, uptime uint64, wall int64) bool {
+	if p.contended != nil && !p.contended(q.Client) {
 		return true
 	}
-	links := x.linksOf(q)
-	if links == 0 || x.Control() == nil || x.FenceRead(q.Client, q.Keyspace) != control.Allowed {
+	links := p.linksOf(q)
+	if links == 0 || p.x.Control() == nil || p.x.FenceRead(q.Client, q.Keyspace) != control.Allowed {
 		return true
 	}
-	d := &x.state.derived
-	if d.pacers == nil {
-		d.pacers = map[auth.PublicKey]*partPacer{}
+	if p.pacers[q.Client] == nil {
+		p.pacers[q.Client] = &partPacer{}
 	}
-	if d.pacers[q.Client] == nil {
-		d.pacers[q.Client] = &partPacer{}
-	}
-	allowance := x.readAllowance(x.track(), q.Client, wall)
+	allowance := p.x.Allowance(q.Client, wall)
 	free := allowance.Free()
 	if free < allowance.FreeFor(twophase.MaxParts) { // only then does the width matter
-		free = allowance.FreeFor(x.narrowestOf(q))
+		free = allowance.FreeFor(p.narrowestOf(q))
 	}
-	return d.pacers[q.Client].admits(links, free, uptime)
+	return p.pacers[q.Client].admits(links, free, uptime)
 }
 
 // narrowestOf returns the least width among the transactions of a request that has parts.
-func (x *Executor) narrowestOf(q *message.Request) int {
-	m, ok := x.Machine.(interface{ PartWidth(op []byte) int })
+func (p *Policy) narrowestOf(q *message.Request) int {
+	m, ok := p.x.Machine.(interface{ PartWidth(op []byte) int })
 	if !ok {
 		return 0
 	}
@@ -96,10 +90,10 @@ func (x *Executor) narrowestOf(q *message.Request) int {
 }
 
 // partsExecuted notes that the allowance now counts the parts of some requests, if they were accepted.
-func (x *Executor) partsExecuted(requests []*message.Request) {
+func (p *Policy) partsExecuted(requests []*message.Request) {
 	for _, q := range requests {
-		if p := x.state.derived.pacers[q.Client]; p != nil && p.pending > 0 {
-			p.pending = max(p.pending-x.linksOf(q), 0)
+		if pacer := p.pacers[q.Client]; pacer != nil && pacer.pending > 0 {
+			pacer.pending = max(pacer.pending-p.linksOf(q), 0)
 		}
 	}
 }

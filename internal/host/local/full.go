@@ -1,10 +1,8 @@
-package exec
+package local
 
 import (
 	"bytes"
 
-	"github.com/tagma-db/tagma/internal/base/auth"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 	"github.com/tagma-db/tagma/internal/state/events"
@@ -28,9 +26,10 @@ const freeWithdrawals = 8
 
 // Growth says whether a request needs room: for what it writes, for its answer,
 // or for its session where there is nothing to delete.
-func (x *Executor) Growth(q *message.Request) Growth {
+func (p *Policy) Growth(q *message.Request) Growth {
+	x := p.x
 	if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
-		if x.loadsPage(q) {
+		if x.LoadsPage(q) {
 			return Grows
 		}
 		return NoGrowth // it may be what brings a node with room
@@ -40,7 +39,7 @@ func (x *Executor) Growth(q *message.Request) Growth {
 	_, publishes := x.Machine.(machine.Publisher)
 	var call machine.Call
 	if publishes {
-		call = x.authority().newCall(q.Keyspace, q.Client, x.Protocol())
+		call = x.NewCall(q.Keyspace, q.Client)
 	}
 	q.Each(func(op []byte) {
 		call.Op = op
@@ -48,32 +47,33 @@ func (x *Executor) Growth(q *message.Request) Growth {
 		grows = grows || !reads && (!ok || m.Grows(op))
 		tells = tells || reads || ok && m.Tells(op)
 	})
-	many := clientOf(x.read(q), q).sessions > x.Sessions.Records // too many to scan for each request
-	if grows || tells && !many && x.hoards(q) {
+	sessions := x.SessionsOf(q)
+	many := sessions.Count() > x.Sessions.Records                              // too many to scan for each request
+	if grows || tells && !many && sessions.CachedBytes() > x.Sessions.Cached { // more than one of them may keep
 		return Grows
 	}
-	if many && x.outgrown(q) && (tells || q.Count > freeOperations || q.Number > q.Acked+1) {
+	if many && p.outgrown(q) && (tells || q.Count > freeOperations || q.Number > q.Acked+1) {
 		if q.Count == 0 {
 			return Withdrawal
 		}
 		return Grows
 	}
-	switch {
-	case !x.track().scope(q.Keyspace, partMachine).empty():
+	switch rows := x.Rows(q.Keyspace); {
+	case !rows.Empty():
 		return NoGrowth
-	case x.isDrop(q):
+	case p.isDrop(q):
 		return EmptyDrop
-	case q.Count > 0 || x.state.Partial:
+	case q.Count > 0 || x.Position().Partial:
 		return Grows
-	case !x.look(q).fresh && q.Number <= q.Acked+freeWithdrawals:
+	case !sessions.Opens() && q.Number <= q.Acked+freeWithdrawals:
 		return NoGrowth
 	}
 	return Withdrawal
 }
 
 // Outcomes returns how many outcomes of transactions a request may leave. Growth does not count them.
-func (x *Executor) Outcomes(q *message.Request) (count int) {
-	if m, ok := x.Machine.(twophase.Machine); ok && !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+func (p *Policy) Outcomes(q *message.Request) (count int) {
+	if m, ok := p.x.Machine.(twophase.Machine); ok && !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
 		q.Each(func(op []byte) {
 			if m.LeavesOutcome(op) {
 				count++
@@ -84,32 +84,17 @@ func (x *Executor) Outcomes(q *message.Request) (count int) {
 }
 
 // isDrop lets a table's empty shards be locked when the table is deleted to make room.
-func (x *Executor) isDrop(q *message.Request) bool {
-	m, drops := x.Machine.(interface{ Drops(op []byte) bool })
-	drops = drops && q.Count == 1 && x.Has(protocol.Drops)
+func (p *Policy) isDrop(q *message.Request) bool {
+	m, drops := p.x.Machine.(interface{ Drops(op []byte) bool })
+	drops = drops && q.Count == 1
 	q.Each(func(op []byte) { drops = drops && m.Drops(op) })
 	return drops
-}
-
-// hoards reports whether the client's sessions in a keyspace keep more answers
-// than one of them may.
-func (x *Executor) hoards(q *message.Request) bool {
-	kept := uint64(0)
-	lo := append([]byte{rowSession}, q.Client[:]...)
-	x.read(q).Scan(lo, after(lo), func(_, value []byte) bool {
-		kept += decodeSession(value).cached
-		return true
-	})
-	return kept > x.Sessions.Cached
 }
 
 // Thousands of sessions could fill the reserve of a full disk even with short results. So the results of a key with
 // many sessions may grow by SessionLimits.Cached while disks are full. Each of its sessions may then still
 // have one request of up to freeOperations, which is enough to renew leases and to delete keys.
-const (
-	freeOperations = 8
-	resultRowBytes = 256 // with the key, and without the result
-)
+const freeOperations = 8
 
 // resultGrowth is by how much the results of a key have grown since disks are full.
 type resultGrowth struct {
@@ -119,27 +104,12 @@ type resultGrowth struct {
 
 // outgrown reports whether a key has used up that allowance. The count begins with the first call, and
 // again after a pause in which all its sessions would have expired.
-func (x *Executor) outgrown(q *message.Request) bool {
-	d := &x.state.derived
-	g := d.growth[q.Client]
-	if g == nil || x.state.Time > g.askedAt+x.Sessions.Expiry {
-		if g = new(resultGrowth); d.growth == nil {
-			d.growth = map[auth.PublicKey]*resultGrowth{}
-		}
-		d.growth[q.Client] = g
+func (p *Policy) outgrown(q *message.Request) bool {
+	g, now, limits := p.growth[q.Client], p.x.Position().Time, &p.x.Sessions
+	if g == nil || now > g.askedAt+limits.Expiry {
+		g = new(resultGrowth)
+		p.growth[q.Client] = g
 	}
-	g.askedAt = x.state.Time
-	return g.bytes > int64(x.Sessions.Cached)
-}
-
-// noteGrowth follows a request that has changed the results of its session.
-func (x *Executor) noteGrowth(q *message.Request, before, after *session) {
-	if g := x.state.derived.growth[q.Client]; g != nil && x.tentative == nil {
-		g.bytes += after.resultBytes() - before.resultBytes()
-	}
-}
-
-// resultBytes leaves out the row of the last result, which every session has.
-func (s *session) resultBytes() int64 {
-	return int64(s.cached + resultRowBytes*(max(s.top, s.acked+1)-(s.acked+1)))
+	g.askedAt = now
+	return g.bytes > int64(limits.Cached)
 }

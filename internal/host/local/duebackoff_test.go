@@ -1,4 +1,4 @@
-package exec
+package local
 
 import (
 	"encoding/binary"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/exectest"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -30,10 +31,10 @@ func (m alwaysDue) Expire(rows machine.Rows, now int64) {
 }
 
 // idleSecond orders the slots that an idle group asks for in a second, each of which takes a millisecond.
-func (x *table) idleSecond() (slots int) {
+func (x *governed) idleSecond() (slots int) {
 	for range 1000 {
-		if x.wall++; x.Due() != 0 && x.Due() <= x.wall {
-			x.batch()
+		if x.Wall++; x.due() != 0 && x.due() <= x.Wall {
+			x.Batch()
 			slots++
 		}
 	}
@@ -52,10 +53,10 @@ func TestOnlyAnExpireWithoutWorkIsSlowed(t *testing.T) {
 		"a scan's page": {func(rows machine.Rows, now []byte) { machine.Pay(rows, 2*cheapStep); rows.Set([]byte("cursor"), now) }, false},
 	} {
 		for _, version := range []int{protocol.V2, protocol.Newest} {
-			x := &table{solo: newSoloAt(t, c.step, version), numbers: map[string]uint64{}}
+			x := govern(exectest.NewAt(t, c.step, version))
 			var named []string
 			x.OnStuckDeadline(func(keyspace []byte) { named = append(named, string(keyspace)) })
-			x.batch(x.next([]byte("jobs"), 2, []byte("start")))
+			x.Batch(x.Next([]byte("jobs"), 2, []byte("start")))
 			x.idleSecond()
 			wantSlots, wantNamed := 1000, []string(nil)
 			if c.stuck {
@@ -70,15 +71,15 @@ func TestOnlyAnExpireWithoutWorkIsSlowed(t *testing.T) {
 
 // A pause inside a pass would make a working timer wait for it once for every mostDue stuck keyspaces.
 func TestStuckKeyspacesPauseOnlyBetweenPasses(t *testing.T) {
-	const slotsPerPass = 3
+	const slotsPerPass, mostDue = 3, 64 // keyspaces in a slot
 	cured := false
-	x := &table{numbers: map[string]uint64{}, solo: newSolo(t, alwaysDue(func(rows machine.Rows, _ []byte) {
+	x := govern(exectest.New(t, alwaysDue(func(rows machine.Rows, _ []byte) {
 		if cured {
 			rows.Delete([]byte("due"))
 		}
-	}))}
+	})))
 	for i := range slotsPerPass * mostDue {
-		x.batch(x.next(fmt.Append(nil, "jobs", i), 2, []byte("start")))
+		x.Batch(x.Next(fmt.Append(nil, "jobs", i), 2, []byte("start")))
 	}
 	x.idleSecond()
 	if slots := x.idleSecond(); slots < 4*slotsPerPass || slots > 5*slotsPerPass {
@@ -86,8 +87,8 @@ func TestStuckKeyspacesPauseOnlyBetweenPasses(t *testing.T) {
 	}
 	cured = true
 	x.idleSecond()
-	x.batch(x.next([]byte("jobs"), 2, []byte("start")))
-	if due := x.Due(); due != 1 {
+	x.Batch(x.Next([]byte("jobs"), 2, []byte("start")))
+	if due := x.due(); due != 1 {
 		t.Errorf("after the backlog has ended, a deadline in the past is due at %d", due)
 	}
 }

@@ -1,10 +1,11 @@
-package exec
+package local
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/wire"
+	"github.com/tagma-db/tagma/internal/test/exectest"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -21,30 +22,30 @@ func (renewer) Execute(rows machine.Rows, call machine.Call) []byte {
 }
 
 func TestOnlyCheapRequestsCountAsRenewals(t *testing.T) {
-	l := newSolo(t, renewer{})
+	l := govern(exectest.New(t, renewer{}))
 	for _, ops := range [][]string{{}, {"put", "renew"}, {"renew", "put"}, {"renew" + strings.Repeat(" ", MaxRenewalBytes)}} {
-		if l.Renews(l.request(1, 1, ops...)) {
+		if l.Renews(l.Request(1, 1, ops...)) {
 			t.Errorf("%.20q counts as a renewal", ops)
 		}
 	}
-	plain := l.request(1, 1, "renew", "renew")
-	if l.ask(plain); !l.Renews(plain) {
+	plain := l.Request(1, 1, "renew", "renew")
+	if l.Ask(plain); !l.Renews(plain) {
 		t.Error("a plain renewal does not count")
 	}
-	if l.ask(l.request(1, 2, "renew slowly")); l.Renews(plain) {
+	if l.Ask(l.Request(1, 2, "renew slowly")); l.Renews(plain) {
 		t.Error("the renewals of a key still count after an expensive one")
 	}
-	l.wall += costlyMillis
-	if l.batch(); !l.Renews(plain) {
+	l.Wall += costlyMillis
+	if l.Batch(); !l.Renews(plain) {
 		t.Error("they never count again")
 	}
 }
 
 func TestSharedSignatureKeepsARenewalShort(t *testing.T) {
-	l := newSolo(t, renewer{})
-	room := MaxRenewalBytes - len(l.request(1, 1, "renew").Frame().Raw())
-	q := l.request(1, 1, "renew"+strings.Repeat(" ", room))
-	wire.SignTogether([]*wire.Frame{q.Frame(), l.request(2, 1, "put").Frame()}, l.client.Sign)
+	l := govern(exectest.New(t, renewer{}))
+	room := MaxRenewalBytes - len(l.Request(1, 1, "renew").Frame().Raw())
+	q := l.Request(1, 1, "renew"+strings.Repeat(" ", room))
+	wire.SignTogether([]*wire.Frame{q.Frame(), l.Request(2, 1, "put").Frame()}, l.Client.Sign)
 	if !l.Renews(q) {
 		t.Error("the longest renewal does not count once it shares its signature")
 	}

@@ -1,12 +1,17 @@
-package exec
+package local
 
 import (
 	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/test/exectest"
 	"github.com/tagma-db/tagma/machine"
 )
+
+// recordBytes is what a session counts for in the budget of its key.
+const recordBytes = 8 << 10
 
 // teller writes only for "put". Its result of "get" is just too short to count in the budget of the sessions.
 type teller struct{}
@@ -24,8 +29,9 @@ func (teller) Execute(rows machine.Rows, call machine.Call) []byte {
 	return make([]byte, 20)
 }
 
-func (l *solo) resultRowBytes() (bytes int) {
-	l.state.Rows.Scan([]byte{spacePartition}, []byte{spacePartition + 1}, false, func(key []byte, length int, _ func() []byte) bool {
+func (l *governed) resultRowBytes() (bytes int) {
+	const partSessions, rowResult = 0, 2 // as package exec stores them
+	l.State.Rows.Scan([]byte{engine.SpaceRows}, []byte{engine.SpaceRows + 1}, false, func(key []byte, length int, _ func() []byte) bool {
 		if key[33] == partSessions && key[34] == rowResult {
 			bytes += len(key) + length
 		}
@@ -44,19 +50,19 @@ func TestManySessionsDoNotFillADisk(t *testing.T) {
 		"many operations": {slices.Repeat([]string{"delete"}, 300), 1},
 		"many requests":   {[]string{"delete"}, 20},
 	} {
-		l := newSolo(t, teller{})
+		l := govern(exectest.New(t, teller{}))
 		l.Sessions.Records, l.Sessions.Cached = 4, 32<<10
 		for session := range byte(sessions) {
-			l.ask(l.request(session, 1, "put"))
+			l.Ask(l.Request(session, 1, "put"))
 		}
 		request := func(session byte, number, acked uint64, ops ...string) *message.Request {
-			return l.sign(message.Request{Session: sessionAt(l.wall, session), Number: number, Acked: acked}, ops...)
+			return l.Sign(message.Request{Session: exectest.SessionAt(l.Wall, session), Number: number, Acked: acked}, ops...)
 		}
 		before := l.resultRowBytes()
 		for session := range byte(sessions) {
 			for number := range x.numbers {
 				if q := request(session, 2+number, 1, x.ops...); l.Growth(q) == NoGrowth {
-					l.ask(q)
+					l.Ask(q)
 				}
 			}
 		}
@@ -67,7 +73,7 @@ func TestManySessionsDoNotFillADisk(t *testing.T) {
 			t.Errorf("%s: the key can no longer delete, or withdraw a request", name)
 		}
 		for session := range byte(sessions) {
-			l.ask(request(session, 31, 30, "delete"))
+			l.Ask(request(session, 31, 30, "delete"))
 		}
 		if l.Growth(request(0, 33, 31, x.ops...)) != NoGrowth {
 			t.Errorf("%s: acknowledged results still count", name)
