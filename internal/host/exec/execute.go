@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/invariants"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/pbft"
@@ -47,6 +48,9 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	x.endTrail(t.trail)
 	if x.supervisor != nil {
 		x.supervisor.Executed(Editor{x, t}, changed)
+	}
+	if invariants.Enabled() {
+		assertSlot(o, t, out, g)
 	}
 	return out
 }

@@ -3,6 +3,7 @@ package exec
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/invariants"
 	"github.com/tagma-db/tagma/internal/pbft"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
@@ -28,6 +29,9 @@ func (x *Executor) Tentative(o *pbft.Ordered) []Reply {
 	scratch := x.scratch()
 	if scratch == nil {
 		return nil
+	}
+	if invariants.Enabled() {
+		defer footprintOf(x).assertUnchanged(x)
 	}
 	defer scratch.state.Rows.EndReads()
 	defer func() {
