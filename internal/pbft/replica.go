@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
+	"github.com/tagma-db/tagma/internal/base/invariants"
 	"github.com/tagma-db/tagma/internal/base/quorum"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/pbft/content"
@@ -106,6 +107,9 @@ func (r *Replica) Step(in Input, out *Effects) {
 	if r.halted {
 		out.Halt = message.ReasonFaults
 		return
+	}
+	if invariants.Enabled() {
+		defer standingOf(r).assertStep(r)
 	}
 	r.eff = out
 	switch in := in.(type) {

@@ -1,6 +1,7 @@
 package pbft
 
 import (
+	"github.com/tagma-db/tagma/internal/base/invariants"
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/pbft/content"
 	"github.com/tagma-db/tagma/internal/pbft/message"
@@ -41,6 +42,9 @@ func (l *slotLog) slot(seq message.Seq) *slot {
 	s, n := &l.ring[seq%message.Seq(len(l.ring))], len(l.exposed)
 	l.last = max(l.last, seq)
 	if s.seq != seq {
+		if invariants.Enabled() {
+			l.assertFree(s, seq)
+		}
 		*s = slot{seq: seq, prepares: make([]*message.Message, n), spares: make([]*message.Message, n), commits: make([]commit, n)}
 	}
 	return s
