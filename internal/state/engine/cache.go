@@ -11,10 +11,15 @@ type rowCaches struct {
 	list  []*rowCache // at most maxCaches
 	size  int         // bytes of all young generations
 	limit int
+
+	residents      residents
+	keepsResidents bool
 }
 
 // newRowCaches takes Options.BufferBytes.
-func newRowCaches(bufferBytes int) rowCaches { return rowCaches{limit: cacheLimit(bufferBytes)} }
+func newRowCaches(bufferBytes int) rowCaches {
+	return rowCaches{limit: cacheLimit(bufferBytes), keepsResidents: true}
+}
 
 func cacheLimit(bufferBytes int) int { return bufferBytes / 16 * maxCaches }
 
@@ -38,6 +43,7 @@ func (all *rowCaches) grow(size int) {
 		return
 	}
 	all.size = 0
+	all.residents.age()
 	for _, c := range all.list {
 		c.young, c.old, c.last = nil, c.young, nil // a reused map would keep the room of its largest generation
 	}

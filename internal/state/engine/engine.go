@@ -81,6 +81,7 @@ type Engine struct {
 	iterators []*iterator // one for each depth of nested scans
 	scans     int         // in progress
 	caches    rowCaches
+	lookups   uint64
 	values    *rowstore.Values
 	gaps      gaps
 

@@ -14,7 +14,7 @@ func (e *Engine) Overlay() *Engine {
 	o := Options{BufferBytes: int(^uint(0) >> 1)} // it never spills
 	return &Engine{
 		o:       o,
-		caches:  newRowCaches(o.BufferBytes),
+		caches:  rowCaches{limit: cacheLimit(o.BufferBytes)},
 		backend: e.backend,
 		values:  e.values,
 		base:    e,

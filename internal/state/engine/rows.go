@@ -57,6 +57,7 @@ func (e *Engine) Write(op Op, key, value []byte) (first bool, replaced int) {
 	for _, cache := range e.caches.list {
 		cache.wrote(key, value, op)
 	}
+	e.caches.wroteResident(op, key, value)
 	if kind == spilled || c.kind == spilled {
 		value = e.spill(key, value, kind)
 	}
@@ -176,6 +177,7 @@ func (e *Engine) tiersChanged() {
 
 // Length returns the length of a row's value without reading it.
 func (e *Engine) Length(key []byte) (length int, ok bool) {
+	e.lookups++
 	if it := e.iterator(); it.find(key, 0) {
 		return int(it.length()), true
 	}
@@ -207,6 +209,7 @@ func (e *Engine) Get(key []byte) (value []byte, ok bool) {
 // Borrow is Get that does not copy the value, which is valid until the next call of the Engine, and
 // displaces nothing from the caches. It is fastest for keys that ascend.
 func (e *Engine) Borrow(key []byte) (value []byte, ok bool) {
+	e.lookups++
 	it := e.iterator()
 	if !it.find(key, 0) {
 		return nil, false
@@ -228,28 +231,46 @@ func (e *Engine) First(prefix []byte, rest int) (key, value []byte, ok bool) {
 		key, value, ok = e.base.First(prefix, rest)
 		return bytes.Clone(key), bytes.Clone(value), ok
 	}
-	cache := e.caches.of(rest)
-	entry, n := cache.get(prefix), len(prefix)+rest
-	if entry == nil {
-		it := e.iterator()
-		if rest != 0 && it.lacks(prefix, rest) {
-			return nil, nil, false // not cached, so that inserts do not evict the rows in use
-		}
-		if entry = new(cachedRow); e.first(it, prefix, rest) {
-			if value = it.value(e.backend.Peek); e.Err() != nil {
-				return nil, nil, false
-			} else if !cache.admits(n + len(value)) {
-				return bytes.Clone(it.key), value, true
-			}
-			entry.row = slices.Concat(it.key, value)
-		}
-		cache.add(prefix, entry)
+	var row []byte
+	if tail, short := tailOf(prefix); !short {
+		row = e.firstRow(prefix, rest)
+	} else if row, ok = e.caches.resident(prefix, tail, rest); ok {
+		e.checkResident(prefix, rest, row)
+	} else if row = e.firstRow(prefix, rest); e.Err() == nil {
+		e.caches.addResident(prefix, residentRow{tail, rest, row})
 	}
-	if entry.row == nil {
-		return nil, nil, false
+	if n := len(prefix) + rest; row != nil {
+		return row[:n:n], slices.Clip(row[n:]), true
 	}
-	return entry.row[:n:n], slices.Clip(entry.row[n:]), true
+	return nil, nil, false
 }
+
+// firstRow is First without the resident rows. It returns the key followed by the value, or nil.
+func (e *Engine) firstRow(prefix []byte, rest int) []byte {
+	e.lookups++
+	cache := e.caches.of(rest)
+	if entry := cache.get(prefix); entry != nil {
+		return entry.row
+	}
+	it, entry := e.iterator(), new(cachedRow)
+	if rest != 0 && it.lacks(prefix, rest) {
+		return nil // not cached, so that inserts do not evict the rows in use
+	}
+	if e.first(it, prefix, rest) {
+		value := it.value(e.backend.Peek)
+		if e.Err() != nil {
+			return nil
+		}
+		if entry.row = slices.Concat(it.key, value); !cache.admits(len(entry.row)) {
+			return entry.row
+		}
+	}
+	cache.add(prefix, entry)
+	return entry.row
+}
+
+// Lookups counts the lookups and scans that resident rows have not answered.
+func (e *Engine) Lookups() uint64 { return e.lookups }
 
 func (e *Engine) first(it *iterator, prefix []byte, rest int) bool {
 	if rest == 0 {
@@ -275,6 +296,7 @@ func (e *Engine) SetBufferBytes(size int) {
 // come from the trees; the backend's rows are read only if yield calls value. yield may
 // read. It must not write, but if it does, the scan continues alike on every replica.
 func (e *Engine) Scan(lo, hi []byte, back bool, yield func(key []byte, length int, value func() []byte) bool) {
+	e.lookups++
 	it, from := e.iterator(), lo
 	if back {
 		from = hi
