@@ -142,7 +142,7 @@ func (n Number) textSize() int {
 	return len("-.") + max(digits, exponent+1, digits-exponent)
 }
 
-func quotedSize(s string) int {
+func quotedSize[T string | []byte](s T) int {
 	size := len(`""`) + len(s)
 	for i := range len(s) {
 		switch c := s[i]; {

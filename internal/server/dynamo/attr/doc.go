@@ -4,4 +4,7 @@
 //
 // Two encodings are stored formats. [Encode] writes an item as a format byte and deterministic CBOR. [AppendKey] writes a
 // string, binary or number so that the order of the bytes is that of the values, and no encoding is a prefix of another.
+//
+// [Decode] reads a stored item into maps. A caller that only passes the item on as JSON uses [Check], which
+// reads it in place.
 package attr

@@ -211,7 +211,7 @@ func appendArray(b []byte, length int, appendElement func(b []byte, i int) []byt
 }
 
 // appendString quotes valid UTF-8.
-func appendString(b []byte, s string) []byte {
+func appendString[T string | []byte](b []byte, s T) []byte {
 	b = append(b, '"')
 	start := 0
 	for i := range len(s) {
