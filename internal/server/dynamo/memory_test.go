@@ -94,12 +94,13 @@ func TestEveryReadReservesItsRowsAndItems(t *testing.T) {
 		t.Errorf("after small items, a scan waits for only %d bytes", b.largest)
 	}
 	const stored, decoded = 20_000, 3 << 20
+	const filter = `, "FilterExpression": "attribute_exists(v)"`
 	g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": "a0"}, "colour": {"S": "red"}, "v": {"L": [%s{"M": {}}]}}}`, strings.Repeat(`{"M": {"a": {"S": "b"}}},`, 4000))
 	for name, body := range map[string]string{
 		"GetItem":            `{` + key + `}`,
 		"BatchGetItem":       `{"RequestItems": {"items": ` + keysOf("a", 1) + `}}`,
-		"Scan":               `{"TableName": "items"}`,
-		"Query":              `{"TableName": "items"` + redItems + `}`,
+		"Scan":               `{"TableName": "items"` + filter + `}`,
+		"Query":              `{"TableName": "items"` + redItems + filter + `}`,
 		"UpdateItem":         `{` + key + `, "UpdateExpression": "SET w = colour"}`,
 		"TransactGetItems":   `{"TransactItems": [{"Get": {` + key + `}}]}`,
 		"TransactWriteItems": `{"TransactItems": [{"ConditionCheck": {` + key + `, "ConditionExpression": "attribute_exists(id)"}}]}`,
@@ -114,6 +115,19 @@ func TestEveryReadReservesItsRowsAndItems(t *testing.T) {
 		b := &budget{limit: 64 << 20}
 		if a := g.within(b, name, body); a.Code != "" || b.largest < stored || b.peak < decoded {
 			t.Errorf("%s has waited for %d bytes, reserved %d, and got %.200s", name, b.largest, b.peak, a.Raw)
+		}
+	}
+	// Without a filter, a page decodes no items. It still needs the memory for its rows and for its answer.
+	for name, body := range map[string]string{
+		"Scan":  `{"TableName": "items"}`,
+		"Query": `{"TableName": "items"` + redItems + `}`,
+	} {
+		b := &budget{limit: decoded / 2}
+		if a := g.within(b, name, body); a.Count != 1 || b.peak < stored+2*len(a.Raw) {
+			t.Errorf("%s without a filter has reserved %d bytes, and got %.200s", name, b.peak, a.Raw)
+		}
+		if a := g.within(&budget{limit: 2 * stored}, name, body); a.Code != "ThrottlingException" {
+			t.Errorf("%s without the memory for its answer: %.200s", name, a.Raw)
 		}
 	}
 }

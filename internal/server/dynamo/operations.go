@@ -27,8 +27,8 @@ var operations = map[string]operation{
 	"ListTables":                typed((*call).listTables),
 	"ListTagsOfResource":        typed((*call).listTags),
 	"PutItem":                   typed((*call).putItem),
-	"Query":                     typed((*call).query),
-	"Scan":                      typed((*call).scan),
+	"Query":                     decoded((*call).query),
+	"Scan":                      decoded((*call).scan),
 	"TagResource":               typed((*call).tagResource),
 	"TransactGetItems":          typed((*call).transactGetItems),
 	"TransactWriteItems":        typed((*call).transactWriteItems),
@@ -64,6 +64,17 @@ func unsupported(target string) error {
 
 // typed makes an operation of a function on the request's and the answer's JSON.
 func typed[In, Out any](f func(*call, context.Context, *In) (Out, error)) operation {
+	return decoded(func(c *call, ctx context.Context, in *In) ([]byte, error) {
+		out, err := f(c, ctx, in)
+		if err != nil {
+			return nil, err
+		}
+		return encode(out), nil
+	})
+}
+
+// decoded is typed for a function that encodes its own answer.
+func decoded[In any](f func(*call, context.Context, *In) ([]byte, error)) operation {
 	return func(c *call, ctx context.Context, body []byte) ([]byte, error) {
 		if err := reserveRequest(ctx, body); err != nil {
 			return nil, err
@@ -74,11 +85,7 @@ func typed[In, Out any](f func(*call, context.Context, *In) (Out, error)) operat
 		} else if err := json.Unmarshal(body, in); err != nil {
 			return nil, apierr.New(apierr.Serialization, "The request is not the JSON of this operation: %v", err)
 		}
-		out, err := f(c, ctx, in)
-		if err != nil {
-			return nil, err
-		}
-		return encode(out), nil
+		return f(c, ctx, in)
 	}
 }
 

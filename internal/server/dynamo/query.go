@@ -38,10 +38,44 @@ type rangeInput struct {
 }
 
 type rangeOutput struct {
-	Items               []json.RawMessage `json:",omitzero"`
+	items               []json.RawMessage // nil if the answer only counts them
 	Count, ScannedCount int
 	LastEvaluatedKey    attr.Map          `json:",omitzero"`
 	ConsumedCapacity    *consumedCapacity `json:",omitzero"`
+}
+
+// add counts an item, and encodes it if the answer has items.
+func (out *rangeOutput) add[T encodable](answer *answerItems, item T) error {
+	if out.items != nil {
+		raw, err := answer.marshal(item)
+		if err != nil {
+			return err
+		}
+		out.items = append(out.items, raw)
+	}
+	out.Count++
+	return nil
+}
+
+// encode joins the items itself, because package json would parse each of them again.
+func (out *rangeOutput) encode() []byte {
+	others := encode(out)
+	if out.items == nil {
+		return others
+	}
+	const before, after = `{"Items":[`, `],`
+	size := len(before) + len(after) + len(others)
+	for _, item := range out.items {
+		size += len(item) + len(`,`)
+	}
+	b := append(make([]byte, 0, size), before...)
+	for i, item := range out.items {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = append(b, item...)
+	}
+	return append(append(b, after...), others[len(`{`):]...)
 }
 
 // rangeRead is a query or a scan that has passed all checks that need no schema.
@@ -108,7 +142,7 @@ type queryInput struct {
 	ScanIndexForward           *bool
 }
 
-func (c *call) query(ctx context.Context, in *queryInput) (out rangeOutput, _ error) {
+func (c *call) query(ctx context.Context, in *queryInput) (out []byte, _ error) {
 	var v violations
 	if in.Limit != nil {
 		v.bounds("", "Limit", "value", *in.Limit, 1, math.MaxInt32)
@@ -168,7 +202,7 @@ func (in *scanInput) segment() (segment, total int64, _ error) {
 	return *in.Segment, *in.TotalSegments, nil
 }
 
-func (c *call) scan(ctx context.Context, in *scanInput) (out rangeOutput, _ error) {
+func (c *call) scan(ctx context.Context, in *scanInput) (out []byte, _ error) {
 	var v violations
 	v.number("limit", in.Limit, 1, math.MaxInt32)
 	v.number("segment", in.Segment, 0, maxSegments-1)
@@ -253,7 +287,8 @@ func (r *rangeRead) checkGlobal(v schema.View) error {
 	return nil
 }
 
-func (c *call) readRange(ctx context.Context, r *rangeRead) (out rangeOutput, _ error) {
+func (c *call) readRange(ctx context.Context, r *rangeRead) ([]byte, error) {
+	var out rangeOutput
 	err := c.use(ctx, []string{r.table}, func(tables store.Tables) error {
 		p, err := r.plan(tables[r.table])
 		if err != nil {
@@ -261,30 +296,28 @@ func (c *call) readRange(ctx context.Context, r *rangeRead) (out rangeOutput, _ 
 		}
 		out, c.target.rows = rangeOutput{}, p.Rows
 		if r.Select != selectCount {
-			out.Items = []json.RawMessage{}
+			out.items = []json.RawMessage{}
 		}
 		answer := newAnswerItems(ctx)
+		if r.filter == nil && r.projection == nil && p.View.ShowsAll() {
+			p.YieldChecked = func(item attr.Checked) error { return out.add(answer, item) }
+		}
 		page, err := c.store.ReadPage(ctx, p, func(item attr.Map) error {
 			item, err := r.output(p.View, item)
 			if item == nil {
 				return err
 			}
-			if r.Select != selectCount {
-				raw, err := answer.encode(item)
-				if err != nil {
-					return err
-				}
-				out.Items = append(out.Items, raw)
-			}
-			out.Count++
-			return nil
+			return out.add(answer, item)
 		})
 		m := meter{capacityOption: r.capacityOption}
 		m.read(p.View, page.Size, r.ConsistentRead)
 		out.ScannedCount, out.LastEvaluatedKey, out.ConsumedCapacity = page.Scanned, page.Last, m.only()
 		return err
 	})
-	return out, err
+	if err != nil {
+		return nil, err
+	}
+	return out.encode(), nil
 }
 
 // output returns what the answer has of an item, or nil if the filter drops it. Only a local index can reach attributes that it does not project.

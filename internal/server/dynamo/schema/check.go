@@ -34,10 +34,15 @@ func (t *Table) DecodeItem(row, value []byte) (attr.Map, error) {
 	if err != nil {
 		return nil, fmt.Errorf("its value is not a stored item: %w", err)
 	}
-	if own, err := t.RowOfItem(item); err != nil || !bytes.Equal(own, row) {
+	if !t.belongsIn(row, item) {
 		return nil, errors.New("its key does not follow from the key attributes of its item")
 	}
 	return item, nil
+}
+
+func (t *Table) belongsIn(row []byte, item attr.Map) bool {
+	own, err := t.RowOfItem(item)
+	return err == nil && bytes.Equal(own, row)
 }
 
 // IsEntry reports whether a row can be the entry of an index: its value is the key of an item's row, whose hash ends its own key.

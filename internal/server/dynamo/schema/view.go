@@ -85,6 +85,22 @@ func (v View) KeyOf(item attr.Map) attr.Map {
 	return key
 }
 
+// ReadKey sets key to KeyOf an item that is not decoded, and reports whether that item belongs in the row.
+func (v View) ReadKey(key attr.Map, item attr.Checked, row []byte) bool {
+	clear(key)
+	for _, attributes := range [][]Attribute{v.Table.Key.Partition, v.Table.Key.Sort, v.Key().Partition, v.Key().Sort} {
+		for _, a := range attributes {
+			if key[a.Name] != nil {
+				continue
+			}
+			if value := item.Key(a.Name); value != nil {
+				key[a.Name] = value
+			}
+		}
+	}
+	return v.Table.belongsIn(row, key)
+}
+
 // Position returns the key of the row that an ExclusiveStartKey names. That row need not exist.
 func (v View) Position(key attr.Map) ([]byte, error) {
 	row, err := v.Table.RowOfItem(key)

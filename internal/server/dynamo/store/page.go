@@ -39,6 +39,9 @@ type Range struct {
 	Consistent bool
 	// KeysOnly says that the caller needs no attributes but View.KeyOf. The items of an exact index are then not read.
 	KeysOnly bool
+	// YieldChecked, unless it is nil, gets the items that need no decoding, in place of ReadPage's yield.
+	// The view must show all attributes.
+	YieldChecked func(attr.Checked) error
 }
 
 // Page says how far a Range was read.
@@ -66,6 +69,8 @@ type pageReader struct {
 	skipped int // rows that are no items
 	retry   retries
 	yield   func(attr.Map) error
+	// spareKey is the map that page.Last was before, or nil. Reusing it saves an allocation for each checked item.
+	spareKey attr.Map
 }
 
 // ReadPage yields the whole items of a range in order, until the page is full or memory is short.
@@ -259,7 +264,7 @@ func (p *pageReader) take(ctx context.Context, row, pair kv.KV) (bool, error) {
 	position := row.Key
 	held := memory.NewHold(ctx)
 	defer held.Release()
-	item, err := p.store.decodeOrSkip(p.Table, &held, pair)
+	item, checked, err := p.open(&held, pair)
 	if err != nil {
 		return false, err
 	}
@@ -280,7 +285,34 @@ func (p *pageReader) take(ctx context.Context, row, pair kv.KV) (bool, error) {
 		return true, nil
 	}
 	p.fetched += len(pair.Value)
-	return p.add(position, item)
+	if checked.Size() == 0 { // the item is decoded
+		return p.add(position, item)
+	}
+	if err := p.YieldChecked(checked); err != nil {
+		return false, err
+	}
+	return p.count(position, item, checked.Size()), nil
+}
+
+// open is decodeOrSkip, except for an item that YieldChecked can take. Of that it decodes only View.KeyOf.
+// For all other rows, the Checked is empty.
+func (p *pageReader) open(held *memory.Hold, pair kv.KV) (attr.Map, attr.Checked, error) {
+	if p.YieldChecked != nil {
+		if checked, ok := attr.Check(pair.Value); ok {
+			// The key is copied, and an item that is older than an index can have a value of any size there.
+			if err := held.Set(checked.Size()); err != nil {
+				return nil, attr.Checked{}, err
+			}
+			if p.spareKey == nil {
+				p.spareKey = attr.Map{}
+			}
+			if p.View.ReadKey(p.spareKey, checked, pair.Key) {
+				return p.spareKey, checked, nil
+			}
+		}
+	}
+	item, err := p.store.decodeOrSkip(p.Table, held, pair)
+	return item, attr.Checked{}, err
 }
 
 func (p *pageReader) skip(position []byte) {
@@ -293,9 +325,14 @@ func (p *pageReader) add(position []byte, item attr.Map) (bool, error) {
 	if err := p.yield(item); err != nil {
 		return false, err
 	}
+	return p.count(position, p.View.KeyOf(item), p.View.Project(item).Size()), nil
+}
+
+// count records an item that was yielded, and reports whether the page has room for more.
+func (p *pageReader) count(position []byte, key attr.Map, size int) bool {
 	p.After(position)
 	p.page.Scanned++
-	p.page.Size += p.View.Project(item).Size()
-	p.page.Last = p.View.KeyOf(item)
-	return !p.full(), nil
+	p.page.Size += size
+	p.page.Last, p.spareKey = key, p.page.Last
+	return !p.full()
 }
