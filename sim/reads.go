@@ -55,7 +55,7 @@ func (n *node) Expire(rows machine.Rows, time int64) {
 func (c *client) submit(token int, o *operation, deadline message.Ticks) {
 	if o.kind == opGet && c.c.Choose(4) > 0 {
 		o.exact = c.c.Choose(2) > 0
-		c.core.Read(uint64(token)+1, o.op, o.exact, deadline)
+		c.core.Ask(session.Read{Token: uint64(token) + 1, Op: o.op, Deadline: deadline, Exact: o.exact})
 		return
 	}
 	c.core.Submit(uint64(token)+1, o.op, deadline)

@@ -202,7 +202,7 @@ func (s *stage) order(op kv.Op) {
 
 func (s *stage) read() {
 	s.asked, s.told, s.done = nil, nil, nil
-	s.core.Read(2, kv.Range{Interval: kv.Interval{Key: []byte("k")}}.Encode(), false, 1_000_000)
+	s.core.Ask(session.Read{Token: 2, Op: kv.Range{Interval: kv.Key([]byte("k"))}.Encode(), Deadline: 1_000_000})
 	s.settle()
 }
 

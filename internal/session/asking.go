@@ -98,15 +98,15 @@ func (c *Client) askByKind(reads []*reading, brief bool, out *ClientEffects) {
 			return differs
 		})
 		for len(reads) > 0 {
-			reads = reads[c.ask(reads, kind, brief, out):]
+			reads = reads[c.putQuestion(reads, kind, brief, out):]
 		}
 		reads = others
 	}
 }
 
-// ask sends one question with as many of the reads as the limits allow, and returns their
+// putQuestion sends one question with as many of the reads as the limits allow, and returns their
 // number. Each question has a nonce of its own: late answers to an earlier one are no votes.
-func (c *Client) ask(reads []*reading, kind questionKind, brief bool, out *ClientEffects) int {
+func (c *Client) putQuestion(reads []*reading, kind questionKind, brief bool, out *ClientEffects) int {
 	c.asked, c.readAt = c.asked+1, c.now
 	ops, fromAll := c.fillQuestion(reads, kind, brief)
 	reads = reads[:len(ops)]

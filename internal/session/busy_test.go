@@ -118,16 +118,15 @@ func withoutUnaskedResult(a *message.ReadAnswer, longest int) {
 }
 
 func beginRange(c *Client) {
-	c.Read(1, []byte("op"), true, busyDeadline)
-	c.IndexLastRead()
+	c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: busyDeadline, Kind: IndexedRead, Exact: true})
 }
 
 func beginLaterPage(c *Client) {
-	c.ReadLaterPage(1, []byte("op"), Horizon{members: c.cfg, seq: 40}, busyDeadline)
-	c.IndexLastRead()
+	after := Horizon{members: c.cfg, seq: 40}
+	c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: busyDeadline, Kind: IndexedRead, Page: true, After: after})
 }
 
-func beginPlainRead(c *Client) { c.Read(1, []byte("op"), false, busyDeadline) }
+func beginPlainRead(c *Client) { c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: busyDeadline}) }
 
 type busyCase struct {
 	begin    func(*Client)

@@ -144,7 +144,7 @@ type Completion struct {
 	Read    bool   // the operation was read and not ordered: Seq is 0, and Result is as machine.Reader has it
 	Version uint64 // if Read: of the keyspace, exact if that was asked for, else one that it has had
 
-	Horizon Horizon // if Read: for ReadLaterPage
+	Horizon Horizon // if Read: for Read.After
 	Blocked bool    // it timed out after the replicas had held it back, as they do for a lock
 	Shared  bool    // other Completions may have the same Result; see ShareResults
 

@@ -141,15 +141,19 @@ func (l *slowLink) tick() {
 
 // readers are the ways in which a long result is asked for.
 var readers = map[string]func(l *slowLink, token uint64, op []byte, deadline message.Ticks){
-	"reads": func(l *slowLink, token uint64, op []byte, deadline message.Ticks) { l.Read(token, op, false, deadline) },
-	"pages": func(l *slowLink, token uint64, op []byte, deadline message.Ticks) { l.ReadPage(token, op, deadline) },
+	"reads": func(l *slowLink, token uint64, op []byte, deadline message.Ticks) {
+		l.Ask(Read{Token: token, Op: op, Deadline: deadline})
+	},
+	"pages": func(l *slowLink, token uint64, op []byte, deadline message.Ticks) {
+		l.Ask(Read{Token: token, Op: op, Deadline: deadline, Page: true})
+	},
 	"beside writes": func(l *slowLink, token uint64, op []byte, deadline message.Ticks) {
 		l.versions = true
-		l.Read(token, op, true, deadline)
+		l.Ask(Read{Token: token, Op: op, Deadline: deadline, Exact: true})
 	},
 	"through a coordinator": func(l *slowLink, token uint64, op []byte, deadline message.Ticks) {
 		l.Relay(true)
-		l.Read(token, op, false, deadline)
+		l.Ask(Read{Token: token, Op: op, Deadline: deadline})
 	},
 }
 
@@ -211,12 +215,12 @@ func TestOverloadedReadsKeepTheLinkUseful(t *testing.T) {
 func TestShortResultPassesLongOnes(t *testing.T) {
 	l := newSlowLink(t)
 	for key := 1; key < len(values); key++ {
-		l.Read(uint64(key), []byte{byte(key)}, false, 10_000)
+		l.Ask(Read{Token: uint64(key), Op: []byte{byte(key)}, Deadline: 10_000})
 	}
 	for len(l.out.Done) < 4 {
 		l.tick()
 	}
-	l.Read(100, []byte{0}, false, 10_000)
+	l.Ask(Read{Token: 100, Op: []byte{0}, Deadline: 10_000})
 	for range 3 {
 		l.tick()
 	}
@@ -280,7 +284,7 @@ func TestCoordinatorOnAFastPathGetsNoTimeForBytes(t *testing.T) {
 func TestRelayedResultIsNotAskedOfAllAtOnce(t *testing.T) {
 	c := newDriven()
 	c.Relay(true)
-	c.Read(1, []byte("get"), false, 500)
+	c.Ask(Read{Token: 1, Op: []byte("get"), Deadline: 500})
 	c.wait(0)
 	f := c.flight[0]
 	for id := range 4 {
@@ -298,7 +302,7 @@ func TestBriefQuestionAmongLongResultsIsNotRepeatedEarly(t *testing.T) {
 	c := newDriven()
 	c.downloads.delivered(0, valueBytes, 0)
 	for token := range uint64(8) {
-		c.Read(token+1, []byte("get"), false, 10_000)
+		c.Ask(Read{Token: token + 1, Op: []byte("get"), Deadline: 10_000})
 	}
 	if first, later := len(c.wait(0)), len(c.wait(90)); first != 2 || later != 0 {
 		t.Errorf("%d questions at first, and %d frames in the next 0.9 s", first, later)

@@ -172,7 +172,7 @@ func TestReadsOfOneQuestionAskTheOthersOnce(t *testing.T) {
 	z := newZones(t, 0, 0, 0, 0)
 	z.sites[1].pausedTo = never
 	for token := range uint64(8) {
-		z.Read(token, []byte("op"), false, 1000)
+		z.Ask(Read{Token: token, Op: []byte("op"), Deadline: 1000})
 	}
 	z.Flush(&z.out)
 	z.Clock(z.now+lateTicks, &z.out)
@@ -184,7 +184,7 @@ func TestReadsOfOneQuestionAskTheOthersOnce(t *testing.T) {
 // Answers that have arrived while the client was paused are not late.
 func TestAPausedClientAsksNoOthers(t *testing.T) {
 	z := threeZones(t)
-	z.Read(1, []byte("op"), false, 1000)
+	z.Ask(Read{Token: 1, Op: []byte("op"), Deadline: 1000})
 	z.step()
 	z.Clock(z.now+100, &z.out)
 	for _, d := range z.inbox {

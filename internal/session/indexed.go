@@ -51,25 +51,20 @@ type indexing struct {
 	rounds, misses int
 	backoff
 
-	query   bool          // see IndexLastQuery
+	query   bool          // see IndexedQuery
 	orderAt message.Ticks // of a query: the rest of its time is kept for ordering it
 }
 
-// IndexLastRead makes the read that was queued last an indexed one (docs/internals/protocol/reads.md).
-// Its operation must be a range, a read-only transaction or a read of changes of the key-value store.
-func (c *Client) IndexLastRead() {
-	d := c.unread[len(c.unread)-1]
-	if len(d.op) <= message.MaxIndexedBytes && !d.tooCostly {
-		d.indexing = indexing{on: true, long: d.continues, point: message.ReadPoint{Long: d.continues}}
+// firstIndexing returns the state in which a new read of some kind begins.
+func (d *reading) firstIndexing(kind ReadKind) indexing {
+	if kind == PlainRead || len(d.op) > message.MaxIndexedBytes || d.tooCostly {
+		return indexing{}
 	}
-}
-
-// IndexLastQuery is IndexLastRead for a machine that can read only its present state.
-func (c *Client) IndexLastQuery() {
-	c.IndexLastRead()
-	if d := c.unread[len(c.unread)-1]; d.indexing.on {
-		d.indexing.query, d.indexing.orderAt = true, c.now+(d.deadline-c.now)/2
+	x := indexing{on: true, long: d.continues, point: message.ReadPoint{Long: d.continues}}
+	if kind == IndexedQuery {
+		x.query, x.orderAt = true, d.queued+(d.deadline-d.queued)/2
 	}
+	return x
 }
 
 // noteClaim takes the claim of an answer to a question of this session.

@@ -54,8 +54,7 @@ func onlyInWorker(next answerer) answerer {
 func readIndexed(t *testing.T, replicas []answerer) (result string, frames int) {
 	w := newWorld(len(replicas))
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
-	c.Read(1, []byte("op"), true, 10_000)
-	c.IndexLastRead()
+	c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: 10_000, Kind: IndexedRead, Exact: true})
 	return finishRead(t, c, replicas)
 }
 
@@ -152,8 +151,7 @@ func TestQueriesAreRepeatedBeforeTheyAreOrdered(t *testing.T) {
 	} {
 		w := newWorld(len(c.replicas))
 		client := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
-		client.Read(1, []byte("op"), false, c.deadline)
-		client.IndexLastQuery()
+		client.Ask(Read{Token: 1, Op: []byte("op"), Deadline: c.deadline, Kind: IndexedQuery})
 		if got, frames := finishRead(t, client, c.replicas); got != c.want || frames != c.frames {
 			t.Errorf("%s: %q with %d frames, want %q with %d", name, got, frames, c.want, c.frames)
 		}
@@ -170,8 +168,7 @@ func TestEqualLongReadsShareAResultThatIsRecentEnough(t *testing.T) {
 		c.Clock(c.now+2, &out)
 		for _, op := range ops {
 			token++
-			c.Read(token, []byte(op), true, 10_000)
-			c.IndexLastRead()
+			c.Ask(Read{Token: token, Op: []byte(op), Deadline: 10_000, Kind: IndexedRead, Exact: true})
 		}
 		c.Flush(&out)
 		q, _ := next(t, w, &out).Read()
@@ -185,8 +182,8 @@ func TestEqualLongReadsShareAResultThatIsRecentEnough(t *testing.T) {
 	refuse(40, "count", "other", "other", "count") // the window admits the first two
 	first := c.reads[0].nonce
 	refuse(41, "count")
-	c.Read(token+1, []byte("count"), true, 10_000) // which has no horizon yet
-	c.IndexLastRead()
+	// This read has no horizon yet.
+	c.Ask(Read{Token: token + 1, Op: []byte("count"), Deadline: 10_000, Kind: IndexedRead, Exact: true})
 	lie := rows(first, 41, 40, "after 40") // replica 0 claims that the old result is recent enough for the later read
 	lie.AnswerPoint(41)
 	c.ReceiveRead(0, lie, &out)
@@ -215,8 +212,7 @@ func answerNext(c *Client, out *ClientEffects, replicas ...answerer) {
 func TestLaterPagesAreNoOlderThanTheFirst(t *testing.T) {
 	w, out := newWorld(4), &ClientEffects{}
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
-	c.Read(1, []byte("op"), true, 10_000)
-	c.IndexLastRead()
+	c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: 10_000, Kind: IndexedRead, Exact: true})
 	answerNext(c, out, stuckAt(40), stuckAt(41), stuckAt(43), stuckAt(44))
 	answerNext(c, out, stuckAt(50), stuckAt(50))
 	if len(out.Done) != 1 || out.Done[0].Horizon.seq != 50 {
@@ -231,16 +227,15 @@ func TestAListStaysPlainOnceAWorkerHasRefusedIt(t *testing.T) {
 	refuse := func(nonce uint64, _ message.ReadPoint) *message.ReadAnswer {
 		return onlyInWorker(stuckAt(40))(nonce, message.ReadPoint{})
 	}
-	c.Read(1, []byte("first"), true, 10_000)
-	c.IndexLastRead()
+	c.Ask(Read{Token: 1, Op: []byte("first"), Deadline: 10_000, Kind: IndexedRead, Exact: true})
 	for _, answer := range []answerer{refuse, refuse, releasedAt(40)} {
 		answerNext(c, out, answer, answer, answer, answer)
 	}
 	if len(out.Done) != 1 {
 		t.Fatalf("%d reads are done", len(out.Done))
 	}
-	c.ReadLaterPage(2, []byte("second"), out.Done[0].Horizon, 10_000)
-	c.IndexLastRead()
+	after := out.Done[0].Horizon
+	c.Ask(Read{Token: 2, Op: []byte("second"), Deadline: 10_000, Kind: IndexedRead, Page: true, After: after})
 	if c.unread[0].indexing.on {
 		t.Error("the second page is an indexed read")
 	}
@@ -249,8 +244,7 @@ func TestAListStaysPlainOnceAWorkerHasRefusedIt(t *testing.T) {
 func TestTheAnswersOfSlowWorkersCount(t *testing.T) {
 	w, out := newWorld(4), &ClientEffects{}
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
-	c.Read(1, []byte("op"), true, 10_000)
-	c.IndexLastRead()
+	c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: 10_000, Kind: IndexedRead, Exact: true})
 	answerNext(c, out, slices.Repeat([]answerer{onlyInWorker(stuckAt(40))}, 4)...)
 	out.Sends = nil
 	c.Flush(out)
@@ -271,10 +265,11 @@ func TestIndexedAndPlainReadsAreAllAsked(t *testing.T) {
 	w, out := newWorld(4), &ClientEffects{}
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
 	for token, op := range []string{"range 1", "lease 1", "range 2", "lease 2"} {
-		c.Read(uint64(token+1), []byte(op), true, 10_000)
+		r := Read{Token: uint64(token + 1), Op: []byte(op), Deadline: 10_000, Exact: true}
 		if token%2 == 0 {
-			c.IndexLastRead()
+			r.Kind = IndexedRead
 		}
+		c.Ask(r)
 	}
 	c.Flush(out)
 	var asked []string
@@ -295,8 +290,7 @@ func TestIndexedAndPlainReadsAreAllAsked(t *testing.T) {
 func TestQueryTakesNoResultFromBeforeItsHorizon(t *testing.T) {
 	w := newWorld(4)
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
-	c.Read(1, []byte("op"), false, 1000)
-	c.IndexLastQuery()
+	c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: 1000, Kind: IndexedQuery})
 	// A liar confirms the state of a replica that is behind.
 	if got, _ := finishRead(t, c, []answerer{stuckAt(40), stuckAt(40), presentAt(41, 43), presentAt(42, 43)}); got != "after 43" {
 		t.Errorf("got %q, want the state after slot 43", got)
@@ -306,8 +300,7 @@ func TestQueryTakesNoResultFromBeforeItsHorizon(t *testing.T) {
 func TestSlowQueryIsOrderedWhileHalfOfItsTimeIsLeft(t *testing.T) {
 	w := newWorld(4)
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
-	c.Read(1, []byte("op"), false, 1000)
-	c.IndexLastQuery()
+	c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: 1000, Kind: IndexedQuery})
 	slow := func(nonce uint64, point message.ReadPoint) *message.ReadAnswer {
 		if point.Long {
 			c.now += 200
@@ -324,8 +317,7 @@ func TestSlowQueryIsOrderedWhileHalfOfItsTimeIsLeft(t *testing.T) {
 func TestClaimThatLeavesTheHorizonStartsNoRound(t *testing.T) {
 	w := newWorld(4)
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
-	c.Read(1, []byte("op"), true, 10_000)
-	c.IndexLastRead()
+	c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: 10_000, Kind: IndexedRead, Exact: true})
 	var out ClientEffects
 	c.Flush(&out)
 	d := c.reads[0]

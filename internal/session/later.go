@@ -14,19 +14,6 @@ type Horizon struct {
 	tooCostly bool // see reading
 }
 
-// ReadLaterPage is ReadPage for a page that continues a read at a fixed revision. after is
-// the Horizon in the Completion of the page before.
-//
-// The result is that of a correct replica which has reached the horizon, so f+1 matching
-// answers suffice, and only f+1 replicas are asked at first. It need not reflect what was
-// written since. If the horizon is zero or of other members, the page needs a quorum.
-func (c *Client) ReadLaterPage(token uint64, op []byte, after Horizon, deadline message.Ticks) {
-	c.ReadPage(token, op, deadline)
-	d := c.unread[len(c.unread)-1]
-	d.after, d.long = after, after.members == c.cfg // a brief question would only add work
-	d.continues, d.tooCostly = after.members == c.cfg, after.tooCostly
-}
-
 // horizon returns the highest slot among the answers that agree with a. One of a quorum's
 // is from a correct replica that has executed all earlier writes. A liar can only raise it,
 // and later pages then need a quorum.

@@ -45,7 +45,7 @@ func newLister(t *testing.T, n, skip int) *lister {
 
 // page reads the next page. It returns "" if that is ordered.
 func (l *lister) page() string {
-	l.ReadLaterPage(1, []byte("op"), l.horizon, l.now+10_000)
+	l.Ask(Read{Token: 1, Op: []byte("op"), Deadline: l.now + 10_000, Page: true, After: l.horizon})
 	l.out.Reset()
 	for l.sent = 0; len(l.out.Done) == 0; {
 		if l.Flush(&l.out); len(l.out.Sends) == 0 {
@@ -182,7 +182,7 @@ func TestLaterPageNeedsAQuorumAfterAMove(t *testing.T) {
 		next := *l.cfg
 		next.Group++
 		l.out.Reset()
-		if l.ReadLaterPage(1, []byte("op"), l.horizon, 10_000); underWay {
+		if l.Ask(Read{Token: 1, Op: []byte("op"), Deadline: 10_000, Page: true, After: l.horizon}); underWay {
 			l.Flush(&l.out)
 			l.out.Reset()
 		}

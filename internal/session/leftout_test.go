@@ -113,7 +113,7 @@ func TestBlockedOperationInFlightHasAnUnknownOutcome(t *testing.T) {
 func TestReadWhoseResultWasEvictedIsOrderedAgain(t *testing.T) {
 	for evictions, want := range map[int]Outcome{maxEvictions: OutcomeDone, maxEvictions + 1: OutcomeUnknown} {
 		c := newDriven()
-		c.Read(1, []byte("read"), false, 1000)
+		c.Ask(Read{Token: 1, Op: []byte("read"), Deadline: 1000})
 		c.unread[0].state = readToOrder
 		for range evictions {
 			if c.wait(0); len(c.flight) != 1 {

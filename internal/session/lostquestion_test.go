@@ -12,7 +12,7 @@ func TestQuestionThatIsLostAgainAndAgainBacksOff(t *testing.T) {
 	var out ClientEffects
 	for token := range uint64(2) {
 		c.Clock(message.Ticks(1+token), &out)
-		c.Read(token, []byte("get"), false, 1<<40)
+		c.Ask(Read{Token: token, Op: []byte("get"), Deadline: 1 << 40})
 		c.Flush(&out)
 	}
 	if len(out.Sends) != 2 {

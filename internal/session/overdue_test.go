@@ -56,7 +56,7 @@ func (g *busyGroup) run(readUntil, until message.Ticks) {
 		for i, c := range g.sessions {
 			if c.Clock(g.now, &c.out); g.now <= readUntil && i == int(g.now)%len(g.sessions) {
 				g.began, g.took = append(g.began, g.now), append(g.took, 0)
-				c.Read(uint64(len(g.began)), []byte("get"), false, g.now+6000)
+				c.Ask(Read{Token: uint64(len(g.began)), Op: []byte("get"), Deadline: g.now + 6000})
 			}
 			c.Flush(&c.out)
 			g.collect(c)
@@ -196,7 +196,7 @@ func TestSessionUsesTheLatencyThatOthersMeasured(t *testing.T) {
 		g.stalled = func(id int) bool { return id < slow && g.now < 30 }
 		g.run(1, 35)
 		c := g.sessions[0]
-		c.Read(1, []byte("get"), false, 6000)
+		c.Ask(Read{Token: 1, Op: []byte("get"), Deadline: 6000})
 		if sent := len(c.wait(50)); sent > 1 != repeats {
 			t.Errorf("%d replicas took 0.3 s, and the first read of another session takes %d frames in 0.5 s", slow, sent)
 		}
@@ -208,7 +208,7 @@ func TestHighLatencyLeavesTimeToOrderARead(t *testing.T) {
 	for id := range c.timing.replicas {
 		c.timing.replicas[id].peak = maxLatency
 	}
-	c.Read(1, []byte("get"), false, 200)
+	c.Ask(Read{Token: 1, Op: []byte("get"), Deadline: 200})
 	if c.wait(150); c.InFlight() != 1 {
 		t.Error("an unanswered read is not ordered before its deadline")
 	}
@@ -227,7 +227,7 @@ func TestLatencyIsForgotten(t *testing.T) {
 
 func TestChangeOfMembersDoesNotOrderARead(t *testing.T) {
 	c := newDriven()
-	c.Read(1, []byte("get"), false, 6000)
+	c.Ask(Read{Token: 1, Op: []byte("get"), Deadline: 6000})
 	c.wait(1)
 	c.Follow(c.cfg)
 	if sent := c.wait(2); len(sent) == 0 || c.InFlight() != 0 {

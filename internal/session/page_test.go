@@ -15,8 +15,8 @@ func TestPagesAreAskedAloneAndRepeatedLate(t *testing.T) {
 		c.Flush(e)
 		return len(e.Sends)
 	}
-	c.ReadPage(1, []byte("a"), 1000)
-	c.ReadPage(2, []byte("b"), 1000)
+	c.Ask(Read{Token: 1, Op: []byte("a"), Deadline: 1000, Page: true})
+	c.Ask(Read{Token: 2, Op: []byte("b"), Deadline: 1000, Page: true})
 	if sent := sentAt(0); sent != 2 {
 		t.Fatalf("%d questions for two pages", sent)
 	}

@@ -23,8 +23,8 @@ type reading struct {
 
 	// What the caller has asked for.
 	exact     bool    // answers must agree in their version too
-	page      bool    // see ReadPage
-	after     Horizon // see ReadLaterPage
+	page      bool    // see Read.Page
+	after     Horizon // see Read.After
 	continues bool    // after began as the horizon of the page before
 	indexing  indexing
 	stale     staleRead
@@ -67,23 +67,6 @@ type readVote struct {
 	indexed  bool        // likewise
 	crowded  bool        // the reads before it have used up the replica's round
 	empty    bool        // the replica had no room for the question, or let it wait in vain
-}
-
-// Read queues an operation that writes nothing; Flush sends it. It is asked of
-// the replicas without being ordered; if q of them do not give equal results,
-// not even when asked once more, it is ordered like any other. With exact they
-// must have read equal versions of the keyspace, not only equal rows. token
-// comes back in its Completion; op is at most MaxOperation bytes and must not
-// change.
-func (c *Client) Read(token uint64, op []byte, exact bool, deadline message.Ticks) {
-	c.unread = append(c.unread, &reading{operation: operation{token: token, op: op, deadline: deadline, queued: c.now}, exact: exact})
-}
-
-// ReadPage is Read, not exact, for an operation whose result may be long. It gets a question
-// of its own and more time, because asking again or ordering it would multiply the load that
-// made it slow.
-func (c *Client) ReadPage(token uint64, op []byte, deadline message.Ticks) {
-	c.unread = append(c.unread, &reading{operation: operation{token: token, op: op, deadline: deadline, queued: c.now}, page: true})
 }
 
 // justAsked is how many reads of the last question only wait for answers.

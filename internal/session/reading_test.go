@@ -10,7 +10,7 @@ import (
 func (w *world) reader(op string, exact bool) (*Client, *ClientEffects, *message.Read) {
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
 	e := &ClientEffects{}
-	c.Read(5, []byte(op), exact, 1000)
+	c.Ask(Read{Token: 5, Op: []byte(op), Deadline: 1000, Exact: exact})
 	c.Flush(e)
 	m, err := message.Decode(w.cfg, e.Sends[0].Frame)
 	if err != nil {
@@ -199,7 +199,7 @@ func TestSilentReplicaIsNotAskedForResults(t *testing.T) {
 	e := &ClientEffects{}
 	sources := map[int]int{}
 	for i := range 3 * quiet {
-		c.Read(1, []byte("op"), false, 1000)
+		c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: 1000})
 		c.Flush(e)
 		q, _ := next(t, w, e).Read()
 		if i >= 2*quiet {
@@ -219,7 +219,7 @@ func TestEndedSessionHandsOutReads(t *testing.T) {
 	w := newWorld(4)
 	c, e, _ := w.reader("op", false)
 	for range 2 * maxUnderWay { // more than may be under way
-		c.Read(6, []byte("op"), false, 1000)
+		c.Ask(Read{Token: 6, Op: []byte("op"), Deadline: 1000})
 	}
 	c.Flush(e)
 	if len(c.reads) > maxUnderWay+message.MaxReads || len(c.unread) == 0 {
@@ -240,7 +240,7 @@ func TestReadsAreMatchedOneByOne(t *testing.T) {
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
 	e := &ClientEffects{}
 	for token := range uint64(3) {
-		c.Read(token, []byte{byte(token)}, false, 1000)
+		c.Ask(Read{Token: token, Op: []byte{byte(token)}, Deadline: 1000})
 	}
 	c.Flush(e)
 	if len(e.Sends) != 1 {
@@ -286,9 +286,9 @@ func TestReadsFillFrames(t *testing.T) {
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
 	e := &ClientEffects{}
 	for range message.MaxReads + 1 {
-		c.Read(1, make([]byte, message.MaxRequest/message.MaxReads), false, 1000)
+		c.Ask(Read{Token: 1, Op: make([]byte, message.MaxRequest/message.MaxReads), Deadline: 1000})
 	}
-	c.Read(1, make([]byte, message.MaxOperation), false, 1000)
+	c.Ask(Read{Token: 1, Op: make([]byte, message.MaxOperation), Deadline: 1000})
 	c.Flush(e)
 	counts := []int{}
 	for _, s := range e.Sends {
@@ -311,7 +311,7 @@ func TestFewReadsJoin(t *testing.T) {
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
 	ask := func(reads int) (questions int) {
 		for range reads {
-			c.Read(1, []byte("op"), false, 1000)
+			c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: 1000})
 		}
 		e := &ClientEffects{}
 		c.Flush(e)

@@ -136,7 +136,7 @@ func TestPageThatANewEpochIgnoresIsSoonAskedForAgain(t *testing.T) {
 	c := newDriven()
 	c.RepeatOnLoss()
 	c.wait(1)
-	c.ReadLaterPage(1, []byte("page"), Horizon{}, 10_000)
+	c.Ask(Read{Token: 1, Op: []byte("page"), Deadline: 10_000, Page: true})
 	c.wait(1)
 	c.Follow(c.cfg)
 	c.wait(2)

@@ -48,8 +48,7 @@ func TestALongReadAsksForRowDigests(t *testing.T) {
 func askedForRowDigests(t *testing.T) (c *Client, nonce uint64) {
 	w := newWorld(4)
 	c = NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
-	c.Read(1, []byte("op"), true, 10_000)
-	c.IndexLastRead()
+	c.Ask(Read{Token: 1, Op: []byte("op"), Deadline: 10_000, Kind: IndexedRead, Exact: true})
 	var out ClientEffects
 	c.Flush(&out)
 	nonce = c.reads[0].nonce

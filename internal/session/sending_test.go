@@ -118,7 +118,7 @@ func TestSmallOperationPassesLargeOnes(t *testing.T) {
 func TestArrivingResultIsAwaitedForHalfTheTimeout(t *testing.T) {
 	c := newDriven()
 	const deadline = 1000
-	c.Read(1, []byte("get"), false, deadline)
+	c.Ask(Read{Token: 1, Op: []byte("get"), Deadline: deadline})
 	c.wait(0)
 	d := c.reads[0]
 	source := d.source

@@ -90,10 +90,9 @@ type staleRead struct {
 // the writes of the sessions that share r. It lasts until Follow.
 func (c *Client) ShareRecency(r *Recency) { c.recency = r }
 
-// AllowStale lets f+1 replicas answer the read that was queued last (docs/internals/protocol/reads.md). Its operation
-// must be one for IndexLastRead, and the driver must know of no move of the keyspace.
-func (c *Client) AllowStale(s Staleness) {
-	d, r := c.unread[len(c.unread)-1], c.recency
+// allowStale lets f+1 replicas answer a new read, if the session knows a horizon that is recent enough.
+func (c *Client) allowStale(d *reading, s Staleness) {
+	r := c.recency
 	r.enter(c.cfg, s.Era)
 	d.stale = staleRead{Staleness: s, wrote: r.wrote}
 	slot, known := r.wrote, r.wroteAll

@@ -21,8 +21,7 @@ func (z *zones) staleness() Staleness {
 
 func (z *zones) getWithin(s Staleness) string {
 	z.t.Helper()
-	z.Read(1, []byte("op"), false, z.now+1000)
-	z.AllowStale(s)
+	z.Ask(Read{Token: 1, Op: []byte("op"), Deadline: z.now + 1000, Stale: s})
 	return z.finish(1)
 }
 
@@ -33,9 +32,7 @@ func (z *zones) getStale() string {
 
 func (z *zones) rangeStale() string {
 	z.t.Helper()
-	z.Read(1, []byte("op"), true, z.now+1000)
-	z.IndexLastRead()
-	z.AllowStale(z.staleness())
+	z.Ask(Read{Token: 1, Op: []byte("op"), Deadline: z.now + 1000, Kind: IndexedRead, Exact: true, Stale: z.staleness()})
 	return z.finish(1)
 }
 
@@ -97,8 +94,7 @@ func TestAHorizonEnds(t *testing.T) {
 // A renewal counts from when it was sent, however late its answers are.
 func TestASlowRenewalGivesAnOldHorizon(t *testing.T) {
 	z := threeZones(t)
-	z.Read(1, []byte("op"), false, never)
-	z.AllowStale(z.staleness())
+	z.Ask(Read{Token: 1, Op: []byte("op"), Deadline: never, Stale: z.staleness()})
 	z.step()
 	z.Clock(z.now+maxAgeTicks+1, &z.out)
 	for _, d := range z.inbox {
@@ -113,15 +109,13 @@ func TestASlowRenewalGivesAnOldHorizon(t *testing.T) {
 
 func TestARenewalOfAnEarlierEraSetsNoHorizon(t *testing.T) {
 	z := threeZones(t)
-	z.Read(2, []byte("op"), false, never)
-	z.AllowStale(z.staleness())
+	z.Ask(Read{Token: 2, Op: []byte("op"), Deadline: never, Stale: z.staleness()})
 	z.step()
 	z.advance(20, 2, 3, 4, 5)
 	z.sites[4].pausedTo = z.now + 50
 	s := z.staleness()
 	s.Era++
-	z.Read(3, []byte("op"), false, never)
-	z.AllowStale(s)
+	z.Ask(Read{Token: 3, Op: []byte("op"), Deadline: never, Stale: s})
 	z.Cancel(func(uint64) bool { return true })
 	z.pass(10)
 	if got := z.getWithin(s); got != valueAt(20) {
@@ -198,8 +192,7 @@ func TestARenewalCountsOneClaimOfEachReplica(t *testing.T) {
 	} {
 		z := threeZones(t)
 		z.advance(20, 2, 3, 4, 5)
-		z.Read(1, []byte("op"), false, z.now+1000)
-		z.AllowStale(z.staleness())
+		z.Ask(Read{Token: 1, Op: []byte("op"), Deadline: z.now + 1000, Stale: z.staleness()})
 		z.step()
 		early(z, z.questions[0].Nonce)
 		z.finish(1)
@@ -338,17 +331,15 @@ func TestRandomAnswersEndEveryReadOnce(t *testing.T) {
 }
 
 func (z *zones) queueRandomRead(random *rand.Rand, token uint64) {
-	if random.IntN(8) == 0 {
-		z.ReadPage(token, []byte("op"), z.now+200)
-	} else {
-		z.Read(token, []byte("op"), random.IntN(2) == 0, z.now+200)
+	r := Read{Token: token, Op: []byte("op"), Deadline: z.now + 200, Page: random.IntN(8) == 0}
+	r.Exact = !r.Page && random.IntN(2) == 0
+	if random.IntN(2) == 0 {
+		r.Kind = IndexedRead
 	}
 	if random.IntN(2) == 0 {
-		z.IndexLastRead()
+		r.Stale = z.staleness()
 	}
-	if random.IntN(2) == 0 {
-		z.AllowStale(z.staleness())
-	}
+	z.Ask(r)
 }
 
 func (z *zones) answerAtRandom(random *rand.Rand, s message.Send) {

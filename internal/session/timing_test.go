@@ -19,7 +19,7 @@ func TestWhichAnswersCountAsLatency(t *testing.T) {
 		"a new connection": {took: 30, reconnected: true},
 	} {
 		c := newDriven()
-		c.Read(1, []byte("get"), false, 6000)
+		c.Ask(Read{Token: 1, Op: []byte("get"), Deadline: 6000})
 		c.wait(x.took)
 		for id := range c.cfg.Members {
 			if x.reconnected {
@@ -36,7 +36,7 @@ func TestWhichAnswersCountAsLatency(t *testing.T) {
 func TestNoReadIsOrderedOnTrialBesideARequest(t *testing.T) {
 	c := newDriven()
 	c.Submit(1, []byte("put"), 6000)
-	c.Read(2, []byte("get"), false, 6000)
+	c.Ask(Read{Token: 2, Op: []byte("get"), Deadline: 6000})
 	if c.wait(500); c.Pending() != 1 {
 		t.Errorf("%d operations wait to be ordered by a silent group, want only the put", c.Pending())
 	}

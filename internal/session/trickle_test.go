@@ -76,8 +76,12 @@ func TestReplicaThatTricklesInTimeIsAvoided(t *testing.T) {
 	const calls, timeout = 200, 500
 	op := []byte("get")
 	for name, call := range map[string]func(*trickling, uint64, Horizon){
-		"pages":    func(g *trickling, token uint64, after Horizon) { g.ReadLaterPage(token, op, after, g.now+timeout) },
-		"reads":    func(g *trickling, token uint64, _ Horizon) { g.Read(token, op, false, g.now+timeout) },
+		"pages": func(g *trickling, token uint64, after Horizon) {
+			g.Ask(Read{Token: token, Op: op, Deadline: g.now + timeout, Page: true, After: after})
+		},
+		"reads": func(g *trickling, token uint64, _ Horizon) {
+			g.Ask(Read{Token: token, Op: op, Deadline: g.now + timeout})
+		},
 		"requests": func(g *trickling, token uint64, _ Horizon) { g.Submit(token, op, g.now+timeout) },
 	} {
 		for _, g := range []*trickling{{result: 240, digest: 1}, {result: 20, digest: 1}, {result: 1, digest: 10}} {

@@ -178,7 +178,7 @@ func (z *zones) pass(ticks message.Ticks) {
 
 func (z *zones) get() string {
 	z.t.Helper()
-	z.Read(1, []byte("op"), false, z.now+1000)
+	z.Ask(Read{Token: 1, Op: []byte("op"), Deadline: z.now + 1000})
 	return z.finish(1)
 }
 

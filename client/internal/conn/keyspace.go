@@ -65,8 +65,8 @@ type Call struct {
 	Page     bool // of a read: its result may be long
 	Short    bool // of a read: its result is known to be short
 	Exact    bool // of a read: at one version
-	Indexed  bool // of a read: see session.Client.IndexLastRead
-	Query    bool // of a read: see session.Client.IndexLastQuery
+	Indexed  bool // of a read: see session.IndexedRead
+	Query    bool // of a read: see session.IndexedQuery
 	Checked  bool // against the limits of the store
 
 	// FanOut says that the caller makes other calls beside this one. After many answers, the batcher holds
@@ -74,7 +74,7 @@ type Call struct {
 	// made them all would wait in vain, so it expects no return for such a call.
 	FanOut bool
 
-	// MaxAge, if positive, makes a get or a range a stale read; see session.Client.AllowStale.
+	// MaxAge, if positive, makes a get or a range a stale read; see session.Read.Stale.
 	MaxAge time.Duration
 	began  session.Instant // of such a read
 

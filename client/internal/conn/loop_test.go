@@ -116,7 +116,7 @@ func TestReadAcrossSessions(t *testing.T) {
 	ask := func() *message.Read {
 		l.token++
 		l.calls[l.token] = k
-		l.core.Read(l.token, k.Op, k.Exact, k.deadline)
+		l.core.Ask(session.Read{Token: l.token, Op: k.Op, Deadline: k.deadline, Exact: k.Exact})
 		l.flush(l.core)
 		m, err := message.Decode(l.s.Members().Config, l.eff.Sends[0].Frame)
 		if err != nil {
@@ -155,7 +155,7 @@ func TestUnansweredRead(t *testing.T) {
 	l := testLoop(t)
 	k := &Call{Op: []byte("op"), Read: true, deadline: 5, done: make(chan Outcome, 1)}
 	l.calls[1] = k
-	l.core.Read(1, k.Op, true, k.deadline)
+	l.core.Ask(session.Read{Token: 1, Op: k.Op, Deadline: k.deadline, Exact: true})
 	l.flush(l.core)
 	l.step(l.core, 5, nil)
 	var e *Error
@@ -172,9 +172,12 @@ func TestCancelled(t *testing.T) {
 		enter func(*loop, *Call)
 		want  session.Outcome
 	}{
-		"held":      {&Call{}, func(*loop, *Call) {}, session.OutcomeNotDone},
-		"queued":    {&Call{}, func(l *loop, k *Call) { l.core.Submit(k.token, k.Op, k.deadline) }, session.OutcomeNotDone},
-		"read":      {&Call{Read: true}, func(l *loop, k *Call) { l.core.Read(k.token, k.Op, false, k.deadline); l.flush(l.core) }, session.OutcomeNotDone},
+		"held":   {&Call{}, func(*loop, *Call) {}, session.OutcomeNotDone},
+		"queued": {&Call{}, func(l *loop, k *Call) { l.core.Submit(k.token, k.Op, k.deadline) }, session.OutcomeNotDone},
+		"read": {&Call{Read: true}, func(l *loop, k *Call) {
+			l.core.Ask(session.Read{Token: k.token, Op: k.Op, Deadline: k.deadline})
+			l.flush(l.core)
+		}, session.OutcomeNotDone},
 		"under way": {&Call{}, func(l *loop, k *Call) { l.core.Submit(k.token, k.Op, k.deadline); l.flush(l.core) }, session.OutcomeUnknown},
 	} {
 		l := testLoop(t)

@@ -11,21 +11,19 @@ const readsPerPing = 16
 
 // read puts a read into the core.
 func (l *loop) read(k *Call) {
-	if k.Page {
-		l.core.ReadLaterPage(k.token, k.Op, k.Horizon, k.deadline)
-	} else {
-		l.core.Read(k.token, k.Op, k.Exact, k.deadline)
-	}
+	r := session.Read{Token: k.token, Op: k.Op, Deadline: k.deadline, Exact: k.Exact, Page: k.Page, After: k.Horizon}
 	if k.Indexed {
-		l.core.IndexLastRead()
+		r.Kind = session.IndexedRead
 	} else if k.Query {
-		l.core.IndexLastQuery()
+		r.Kind = session.IndexedQuery
 	}
-	if l.via != nil { // the read is ordered
+	ordered := l.via != nil
+	if k.MaxAge > 0 && !ordered && !l.s.path.IsMoving() {
+		r.Stale = session.Staleness{Began: k.began, MaxAge: k.MaxAge, Era: l.r.era()}
+	}
+	l.core.Ask(r)
+	if ordered {
 		return
-	}
-	if k.MaxAge > 0 && !l.s.path.IsMoving() {
-		l.core.AllowStale(session.Staleness{Began: k.began, MaxAge: k.MaxAge, Era: l.r.era()})
 	}
 	l.m.reads++
 	if l.m.reads%readsPerPing == 0 || (k.MaxAge > 0 && !l.m.pinged) {

@@ -120,7 +120,7 @@ func (c *client) start(o *operation) *operation {
 		c.space.reads = append(c.space.reads, o)
 		o.early = c.space.behind
 		c.space.observe(o)
-		c.core.Read(c.tokens, o.bytes, c.w.oneIn(2) || o.exact, noDeadline)
+		c.core.Ask(session.Read{Token: c.tokens, Op: o.bytes, Deadline: noDeadline, Exact: c.w.oneIn(2) || o.exact})
 	} else {
 		c.core.Submit(c.tokens, o.bytes, noDeadline)
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -112,16 +113,15 @@ func (r *rangeReader) read(op kv.Op, keys kv.Interval, previous *indexedRead, th
 		w.after(0, then) // the session is still reporting its results
 	}
 	r.register(&d.operation)
-	if d.exact {
-		r.core.Read(r.tokens, d.bytes, true, noDeadline)
-	} else {
+	read := session.Read{Token: r.tokens, Op: d.bytes, Deadline: noDeadline, Kind: session.IndexedRead, Exact: d.exact}
+	if !d.exact {
 		if previous.unordered {
 			d.first = previous.first
 		}
-		r.core.ReadLaterPage(r.tokens, d.bytes, previous.horizon, noDeadline)
+		read.Page, read.After = true, previous.horizon
 		w.Coverage["later pages"]++
 	}
-	r.core.IndexLastRead()
+	r.core.Ask(read)
 	r.step()
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/session"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -85,17 +86,18 @@ func (r *staleReader) read(s *rangeReader, op kv.Range, exact bool, then func())
 	}
 	s.follow()
 	s.register(&d.operation)
-	s.core.Read(s.tokens, d.bytes, exact, noDeadline)
+	read := session.Read{Token: s.tokens, Op: d.bytes, Deadline: noDeadline, Exact: exact}
 	if exact {
-		s.core.IndexLastRead()
+		read.Kind = session.IndexedRead
 	}
 	if s.path.IsMoving() {
 		w.Coverage["reads of a moving keyspace"]++
 	} else {
 		h := r.audit.of(k)
 		d.stale = &staleRead{by: r.clientProcess, history: h, began: w.now, maxAge: r.maxAge, acks: len(h.acks)}
-		s.core.AllowStale(r.staleness(r.maxAge))
+		read.Stale = r.staleness(r.maxAge)
 	}
+	s.core.Ask(read)
 	w.after(0, s.step) // the reads of one millisecond may share a question
 }
 
