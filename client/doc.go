@@ -50,6 +50,7 @@
 // a lease, [Client.Keep] keeps it alive, and [Client.Lock] holds a lock with it.
 // Where access control is enabled, call [Client.Login] and then [Client.As].
 //
+// [Client.GetAll] and [Table.GetAll] read many single keys, with one read for each shard.
 // [Client.GetStale] reads from the nearest f+1 replicas, within a bound on the age of the result.
 // [Client.GetVerified] reads from one replica with a proof, and may be stale.
 //
@@ -129,7 +130,7 @@ package client
 //     internal/conn routes and sends the requests.
 //   - What the cluster supports: limits.go, versions.go.
 //   - Keys and ranges: kv.go, complete.go, longrange.go, pages.go, keyorder.go, lightreads.go, stale.go, tombstones.go, space.go.
-//     keyhistory.go reads the versions of one key.
+//     getall.go reads many keys in one call, and keyhistory.go the versions of one key.
 //     streamguard.go keeps compactions from trimming a stream, and permanent.go asks whether history may be erased.
 //   - Leases, locks and time: lease.go, lock.go, clock.go, times.go, moment.go.
 //   - Watches and events: watch.go, follow.go, keyfeed.go, history.go, progress.go, events.go.

@@ -8,7 +8,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// readLightly sends a kv.Scan or a kv.ReadPart as the call k.
+// readLightly sends a read as the call k, without the checks and fallbacks of Execute.
 func (c *Client) readLightly(ctx context.Context, op kv.Op, k *conn.Call) (result kv.Result, err error) {
 	if k.Op, err = c.encode(ctx, op); err != nil {
 		return result, err

@@ -23,23 +23,18 @@ const AnyAge = session.AnyAge
 // such question is older than maxAge, while its keyspace moves, through a coordinator, and if maxAge is not positive.
 // A refusal always comes from a quorum.
 func (c *Client) GetStale(ctx context.Context, key []byte, maxAge time.Duration) (pair kv.KV, ok bool, err error) {
-	pair, _, err = c.getSince(ctx, key, maxAge)
-	return pair, pair.Key != nil, err
+	reply, _, err := c.getOne(ctx, key, maxAge)
+	if err != nil || len(reply.KVs) == 0 {
+		return pair, false, err
+	}
+	return reply.KVs[0], true, nil
 }
 
-// getSince is TableControl.GetSince in one keyspace.
-func (c *Client) getSince(ctx context.Context, key []byte, maxAge time.Duration) (pair kv.KV, revision int64, _ error) {
-	reply, revision, err := replyOf[kv.RangeReply](follow(c, func(c *Client) (kv.Result, error) {
-		op, err := c.encode(ctx, kv.Range{Interval: kv.Interval{Key: key}})
-		if err != nil {
-			return kv.Result{}, err
-		}
-		return c.result(ctx, &conn.Call{Op: op, Read: true, MaxAge: maxAge})
+// getOne reads one key, and also returns a revision as for GetResult.
+func (c *Client) getOne(ctx context.Context, key []byte, maxAge time.Duration) (kv.RangeReply, int64, error) {
+	return replyOf[kv.RangeReply](follow(c, func(c *Client) (kv.Result, error) {
+		return c.readLightly(ctx, kv.Range{Interval: kv.Key(key)}, &conn.Call{Read: true, MaxAge: maxAge})
 	}))
-	if err != nil || len(reply.KVs) == 0 {
-		return pair, revision, err
-	}
-	return reply.KVs[0], revision, nil
 }
 
 // RangeStale is [Client.Range] with the guarantee of [Client.GetStale]. It returns the revision of the state that it has read.
@@ -76,15 +71,16 @@ func (t *Table) RangeStale(ctx context.Context, op kv.Range, maxAge time.Duratio
 	return page, revision, t.explain(ctx, err)
 }
 
-// askStale makes a call that has a MaxAge. It reports false unless the answer is a range, because f+1 replicas
-// may refuse what a newer state allows. A quorum must then be asked.
+// askStale makes a call that has a MaxAge. It reports false unless the answer is that of a range or a transaction,
+// because f+1 replicas may refuse what a newer state allows. A quorum must then be asked.
 func (c *Client) askStale(ctx context.Context, k *conn.Call) (_ kv.Result, done bool, _ error) {
 	out := c.conn.Do(ctx, k)
 	if out.Err != nil {
 		return kv.Result{}, true, c.explainRefusal(ctx, nil, out.Err)
 	}
 	result, err := decodeAnswer(out.Result)
-	if _, isRange := result.Reply.(kv.RangeReply); err != nil || !isRange {
+	_, isRange := result.Reply.(kv.RangeReply)
+	if _, isTxn := result.Reply.(kv.TxnReply); err != nil || !isRange && !isTxn {
 		return kv.Result{}, false, nil
 	}
 	if out.Read {

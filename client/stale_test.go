@@ -59,7 +59,12 @@ func (r *staleReader) staleReads(maxAge time.Duration) map[string]func() string 
 		r.must(err)
 		return string(page.KVs[len(page.KVs)-1].Value)
 	}
+	keys := [][]byte{key, []byte("k1"), []byte("k2"), []byte("k3")}
+	first := func(results []client.GetResult) string { return pair(results[0].KV, true, results[0].Err) }
+	many := client.GetOptions{MaxAge: maxAge}
 	return map[string]func() string{
+		"many keys":             func() string { return first(r.c.GetAll(ctx, keys, many)) },
+		"many keys of a table":  func() string { return first(r.table.GetAll(ctx, keys, many)) },
 		"a get":                 func() string { return pair(r.c.GetStale(ctx, key, maxAge)) },
 		"a range":               func() string { return last(r.c.RangeStale(ctx, all, maxAge)) },
 		"a get from a table":    func() string { return pair(r.table.GetStale(ctx, key, maxAge)) },

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/kv"
@@ -28,14 +27,6 @@ func (t *Table) through(home *Client) *Table {
 	other := *t
 	other.home = home
 	return &other
-}
-
-// GetSince is Table.GetStale, and also returns a revision of the key's shard for kv.UnchangedSince. The result was
-// true at that revision or a later one. Unlike RangeStale, it does not need the replicas to be at the same revision.
-func (x TableControl) GetSince(ctx context.Context, key []byte, maxAge time.Duration) (kv.KV, int64, error) {
-	t := x.table
-	pair, revision, err := t.route(key).getSince(ctx, key, maxAge)
-	return pair, revision, t.explain(ctx, err)
 }
 
 // PlaceOf returns the place of the route that has some keys, for Leaves. It is nil if they span several routes.

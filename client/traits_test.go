@@ -26,14 +26,14 @@ func TestMarksReachTheCallsOfDerivedClients(t *testing.T) {
 		store txStore
 		want  bool
 	}{
-		{"many calls", c.readerOf(2), true},
+		{"many calls", c.ControlPlane().FanOut(2), true},
 		{"another keyspace", c.ControlPlane().FanOut(2).Keyspace("other"), true},
-		{"a shard", table.readerOf(2), true},
-		{"one call", table.readerOf(1), false},
+		{"a shard", table.ControlPlane().FanOut(2), true},
+		{"one call", table.ControlPlane().FanOut(1), false},
 		{"the original client", c, false},
 		{"the original table", table, false},
 	} {
-		if _, _, err := row.store.Get(ctx, key); err != nil || fanOut.Load() != row.want {
+		if err := row.store.GetAll(ctx, [][]byte{key}, GetOptions{})[0].Err; err != nil || fanOut.Load() != row.want {
 			t.Errorf("%s: the call has FanOut %t (%v)", row.name, fanOut.Load(), err)
 		}
 	}

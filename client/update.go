@@ -7,7 +7,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/tagma-db/tagma/kv"
 )
@@ -34,17 +33,11 @@ func (t *Table) Update(ctx context.Context, do func(tx *Tx) error) error {
 
 // txStore is a Client or a Table.
 type txStore interface {
-	Get(ctx context.Context, key []byte) (kv.KV, bool, error)
+	GetAll(ctx context.Context, keys [][]byte, o GetOptions) []GetResult
 	// tryTxn is Txn, except that it may fail with kv.CodeConflict.
 	tryTxn(ctx context.Context, op kv.Txn, turns *turns) (kv.Result, error)
 	Part(op kv.Txn) Part
-	// readerOf returns the store for so many concurrent reads.
-	readerOf(keys int) txStore
 }
-
-func (c *Client) readerOf(keys int) txStore { return c.fanOut(keys) }
-
-func (t *Table) readerOf(keys int) txStore { return t.ControlPlane().FanOut(keys) }
 
 func (c *Client) tryTxn(ctx context.Context, op kv.Txn, turns *turns) (kv.Result, error) {
 	return turns.execute(ctx, c, op)
@@ -150,7 +143,7 @@ func (tx *Tx) Get(key []byte) (value []byte, ok bool, err error) {
 	return pairs[0].Value, pairs[0].Key != nil, nil
 }
 
-// GetAll is Get for several keys, which it reads concurrently. It returns a pair for each key, in
+// GetAll is Get for several keys, which it reads together. It returns a pair for each key, in
 // their order. A missing key has the zero KV, and one that tx has put has only Key and Value.
 func (tx *Tx) GetAll(keys ...[]byte) ([]kv.KV, error) {
 	var unread []string
@@ -218,22 +211,17 @@ func (tx *Tx) known(key []byte) (pair kv.KV, ok bool) {
 	return pair, ok
 }
 
-// readsAtOnce bounds the concurrent reads of a Tx.
-const readsAtOnce = 128
-
 // fetch reads the present pairs of some keys.
-func (tx *Tx) fetch(keys []string) ([]kv.KV, error) {
-	pairs, errs := make([]kv.KV, len(keys)), make([]error, len(keys))
-	store := tx.store.readerOf(len(keys))
-	for from := 0; from < len(keys); from += readsAtOnce {
-		var reading sync.WaitGroup
-		for i := from; i < min(from+readsAtOnce, len(keys)); i++ {
-			reading.Go(func() { pairs[i], _, errs[i] = store.Get(tx.ctx, []byte(keys[i])) })
+func (tx *Tx) fetch(names []string) ([]kv.KV, error) {
+	keys, pairs := make([][]byte, len(names)), make([]kv.KV, len(names))
+	for i, name := range names {
+		keys[i] = []byte(name)
+	}
+	for i, found := range tx.store.GetAll(tx.ctx, keys, GetOptions{}) {
+		if found.Err != nil {
+			return nil, found.Err
 		}
-		reading.Wait()
-		if err := cmp.Or(errs[from:]...); err != nil {
-			return nil, err
-		}
+		pairs[i] = found.KV
 	}
 	return pairs, nil
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -21,9 +20,8 @@ import (
 // A batch is independent operations on single keys, so unlike a transaction it can span any number of shards.
 //
 // Each write is an ordinary call. The client packs concurrent ones into requests, and follows splits.
-// Reads cannot all be sent like that, because each may return megabytes. Those of one shard go in
-// transactions, whose replies are bounded. What a transaction refuses or cuts is then read key by
-// key, so that one forbidden or large key does not fail its neighbours.
+// The reads are one call of GetAll. Each of its operations may return megabytes, and so waits
+// for room in the readQuota.
 
 const (
 	maxBatchOps    = 1000
@@ -31,7 +29,7 @@ const (
 	maxBatchAnswer = 16 << 20 // bytes of keys and values
 	batchTimeout   = 30 * time.Second
 
-	batchReadsAtOnce = 32      // transactions
+	batchReadsAtOnce = 32      // operations of GetAll
 	batchWriteBytes  = 8 << 10 // of memory for a write in progress, mostly its goroutine
 )
 
@@ -132,7 +130,7 @@ func (x *v1) runBatch(ctx context.Context, items []*batchItem, ttl int64) error 
 			writes = append(writes, item)
 		}
 	}
-	x.fanOut(len(items))
+	x.fanOut(len(writes) + min(len(reads), 1))
 	held := memory.NewHold(ctx)
 	if err := held.Set(len(writes) * batchWriteBytes); err != nil {
 		return err
@@ -202,82 +200,35 @@ type batchReader struct {
 }
 
 func (r *batchReader) readAll(ctx context.Context, items []*batchItem) {
-	shardOf := func([]byte) int { return 0 }
-	if t, ok := r.x.store.(*client.Table); ok {
-		shardOf = t.ShardOf
+	keys := make([][]byte, len(items))
+	for i, item := range items {
+		keys[i] = item.key
 	}
-	byShard := map[int][]*batchItem{}
-	for _, item := range items {
-		shard := shardOf(item.key)
-		byShard[shard] = append(byShard[shard], item)
-	}
-	var reading sync.WaitGroup
-	turns := make(chan struct{}, batchReadsAtOnce)
-	for _, shard := range slices.Sorted(maps.Keys(byShard)) {
-		for group := range slices.Chunk(byShard[shard], kv.MaxTxnOps) {
-			turns <- struct{}{}
-			reading.Go(func() {
-				defer func() { <-turns }()
-				for _, item := range r.readGroup(ctx, group) {
-					r.readGroup(ctx, []*batchItem{item})
-				}
-			})
+	o := client.GetOptions{AtOnce: batchReadsAtOnce}
+	o.Admit = func(_ [][]byte, read func() []kv.KV) error { return r.admit(ctx, read) }
+	for i, found := range r.x.store.GetAll(r.x.c.ControlPlane().Soon(ctx), keys, o) {
+		var reply kv.RangeReply
+		if found.KV.Key != nil {
+			reply.KVs = []kv.KV{found.KV}
 		}
+		items[i].reply, items[i].err = reply, found.Err
 	}
-	reading.Wait()
 }
 
-// readGroup gives some keys of one shard their outcomes, except for those that it returns, which
-// must be read by themselves. If the shard has split, the transaction follows the keys or is refused.
-func (r *batchReader) readGroup(ctx context.Context, group []*batchItem) (again []*batchItem) {
-	var replies []kv.Reply
-	err := r.accept(nil)
-	if err == nil && ctx.Err() != nil {
-		err = errBatchLate
-	} else if err == nil {
-		err = r.x.g.process.reads.runPart(ctx, func() (err error) {
-			if replies, err = r.fetch(r.x.c.ControlPlane().Soon(ctx), group); err != nil {
-				return err
-			}
-			return r.accept(replies)
-		})
+// admit makes one read, unless the batch is full or late.
+func (r *batchReader) admit(ctx context.Context, read func() []kv.KV) error {
+	if err := r.accept(nil); err != nil {
+		return err
 	}
-	if len(group) > 1 && (refused(err) || errors.Is(err, client.ErrCrossRoute) || errors.Is(err, client.ErrConflict)) {
-		return group
+	if ctx.Err() != nil {
+		return errBatchLate
 	}
-	for i, item := range group {
-		if item.err = err; err != nil {
-			continue
-		}
-		item.reply = replies[i]
-		if reply, _ := item.reply.(kv.RangeReply); reply.More {
-			again = append(again, item)
-		}
-	}
-	return again
+	return r.x.g.process.reads.runPart(ctx, func() error { return r.accept(read()) })
 }
 
-func (r *batchReader) fetch(ctx context.Context, group []*batchItem) ([]kv.Reply, error) {
-	if len(group) == 1 {
-		result, err := r.x.store.Execute(ctx, group[0].op)
-		return []kv.Reply{result.Reply}, err
-	}
-	var txn kv.Txn
-	for _, item := range group {
-		txn.Then = append(txn.Then, item.op)
-	}
-	reply, _, err := r.x.store.Txn(ctx, txn)
-	return reply.Replies, err
-}
-
-// accept reserves replies until the batch is answered. After one refusal it refuses all, so that no more are read.
-func (r *batchReader) accept(replies []kv.Reply) error {
-	size := 0
-	for _, reply := range replies {
-		if reply, ok := reply.(kv.RangeReply); ok {
-			size += pairsBytes(reply.KVs, 0)
-		}
-	}
+// accept reserves pairs until the batch is answered. After one refusal it refuses all, so that no more are read.
+func (r *batchReader) accept(pairs []kv.KV) error {
+	size := pairsBytes(pairs, 0)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.full != nil {

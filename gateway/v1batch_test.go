@@ -307,9 +307,12 @@ func TestBatchWithoutAQuorumReportsEachOutcome(t *testing.T) {
 func TestALateBatchReadsNoMoreKeys(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	items := []*batchItem{{}, {}}
-	if again := (&batchReader{held: memory.NewHold(ctx)}).readGroup(ctx, items); len(again) != 0 || !errors.Is(items[1].err, errBatchLate) {
-		t.Errorf("%d keys are to be read again, and the last has the error %v", len(again), items[1].err)
+	read := func() []kv.KV {
+		t.Error("a key is read")
+		return nil
+	}
+	if err := (&batchReader{held: memory.NewHold(ctx)}).admit(ctx, read); !errors.Is(err, errBatchLate) {
+		t.Errorf("the keys get the error %v", err)
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 // store is the gateway's keyspace or one of its tables.
 type store interface {
 	Execute(ctx context.Context, op kv.Op) (kv.Result, error)
+	GetAll(ctx context.Context, keys [][]byte, o client.GetOptions) []client.GetResult
 	Range(ctx context.Context, op kv.Range) (kv.RangeReply, int64, error)
 	Txn(ctx context.Context, op kv.Txn) (kv.TxnReply, int64, error)
 	Part(op kv.Txn) client.Part

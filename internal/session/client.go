@@ -145,7 +145,7 @@ type Completion struct {
 	Version uint64 // if Read: of the keyspace, exact if that was asked for, else one that it has had
 
 	Horizon Horizon // if Read: for Read.After
-	Blocked bool    // it timed out after the replicas had held it back, as they do for a lock
+	Blocked bool    // it timed out or yielded after the replicas had held it back, as they do for a lock
 	Shared  bool    // other Completions may have the same Result; see ShareResults
 
 	Overloaded bool // a read timed out after f+1 replicas had said that they were too busy for it

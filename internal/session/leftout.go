@@ -21,7 +21,7 @@ type pausedOperation struct {
 	until message.Ticks
 }
 
-// fail returns the Completion of an operation that has reached its deadline.
+// fail returns the Completion of an operation that has reached its deadline, or yields.
 func (o *operation) fail(outcome Outcome, why message.ReplyStatus) Completion {
 	return Completion{Token: o.token, Outcome: outcome, Status: why, Blocked: o.blocked > 0}
 }
@@ -47,6 +47,8 @@ func (c *Client) distribute(f *flight, seq message.Seq, result []byte, out *Clie
 		case o.token == 0:
 		case leftOut(i) && (c.fixedTimers || cut > 0 && i >= cut):
 			again = append(again, o)
+		case leftOut(i) && o.read != nil && o.read.yields && o.blocked >= promptResubmits:
+			out.Done = append(out.Done, o.fail(OutcomeNotDone, message.Busy))
 		case leftOut(i):
 			if o.blocked++; !c.pause(o) {
 				again = append(again, o)

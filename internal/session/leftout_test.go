@@ -56,6 +56,20 @@ func TestLockedOperationBacksOffAndFailsDefinitely(t *testing.T) {
 	}
 }
 
+func TestReadThatYieldsEndsInsteadOfBackingOff(t *testing.T) {
+	for _, yields := range []bool{false, true} {
+		c := newDriven()
+		c.Ask(Read{Token: 1, Op: []byte("L"), Deadline: 1000, Yields: yields})
+		c.unread[0].state = readToOrder
+		tried := c.execute(10)["L"]
+		done := c.out.Done
+		yielded := len(done) == 1 && done[0].Outcome == OutcomeNotDone && done[0].Blocked
+		if yielded != yields || (len(tried) == 1+promptResubmits) != yields {
+			t.Errorf("with Yields %t, it is tried at ticks %v, and ends with %+v", yields, tried, done)
+		}
+	}
+}
+
 func TestCostlyOperationsDoNotBackOff(t *testing.T) {
 	c := newDriven()
 	for token := range uint64(20) {

@@ -26,6 +26,10 @@ type Read struct {
 	// Stale lets f+1 replicas answer, if its MaxAge is positive (stale.go). The operation must be fit for an
 	// IndexedRead, and the driver must know of no move of the keyspace.
 	Stale Staleness
+
+	// Yields ends the read as Blocked once a lock has outlasted its prompt attempts. It suits a read of several keys,
+	// whose caller can still get the others.
+	Yields bool
 }
 
 // ReadKind says how replicas that have executed different slots can come to equal answers.
@@ -47,6 +51,7 @@ func (c *Client) Ask(r Read) {
 		operation: operation{token: r.Token, op: r.Op, deadline: r.Deadline, queued: c.now},
 		exact:     r.Exact,
 		page:      r.Page,
+		yields:    r.Yields,
 	}
 	if r.Page {
 		d.after, d.continues, d.tooCostly = r.After, r.After.members == c.cfg, r.After.tooCostly

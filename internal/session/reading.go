@@ -24,6 +24,7 @@ type reading struct {
 	// What the caller has asked for.
 	exact     bool    // answers must agree in their version too
 	page      bool    // see Read.Page
+	yields    bool    // see Read.Yields
 	after     Horizon // see Read.After
 	continues bool    // after began as the horizon of the page before
 	indexing  indexing

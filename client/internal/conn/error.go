@@ -21,6 +21,9 @@ var (
 	ErrRolledBack   = errors.New("the keyspace was recovered from an older state")
 )
 
+// ErrBlocked is within the Error of a call that the replicas have held back, as they do for a lock.
+var ErrBlocked = errors.New("the operation was held back")
+
 // ErrClosed ends a call that was not sent before its router was closed.
 var ErrClosed = notDone("open another", "the client is closed")
 

@@ -67,6 +67,7 @@ type Call struct {
 	Exact    bool // of a read: at one version
 	Indexed  bool // of a read: see session.IndexedRead
 	Query    bool // of a read: see session.IndexedQuery
+	Yields   bool // of a read: see session.Read.Yields; it then fails with ErrBlocked
 	Checked  bool // against the limits of the store
 
 	// FanOut says that the caller makes other calls beside this one. After many answers, the batcher holds

@@ -390,6 +390,7 @@ func (l *loop) failure(k *Call, d session.Completion) *Error {
 	case k.denial != nil:
 		return k.abandoned(true)
 	case d.Blocked:
+		e.Err = ErrBlocked
 		e.Cause = "timed out while the replicas held the operation back: it may be waiting for a transaction's lock, or for the keyspace's deletion; a delete of many keys waits until they are counted (" + l.m.Reachable() + ")"
 		e.Next = "repeat a large delete, whose count goes on, or use a longer timeout; otherwise see `tagma doctor`"
 	case d.Overloaded:

@@ -11,7 +11,8 @@ const readsPerPing = 16
 
 // read puts a read into the core.
 func (l *loop) read(k *Call) {
-	r := session.Read{Token: k.token, Op: k.Op, Deadline: k.deadline, Exact: k.Exact, Page: k.Page, After: k.Horizon}
+	r := session.Read{Token: k.token, Op: k.Op, Deadline: k.deadline,
+		Exact: k.Exact, Page: k.Page, After: k.Horizon, Yields: k.Yields}
 	if k.Indexed {
 		r.Kind = session.IndexedRead
 	} else if k.Query {

@@ -82,6 +82,7 @@ func (w *world) must(err error) {
 // gateway is a server with one client of its own.
 type gateway struct {
 	*world
+	own         *client.Client
 	server      *dynamo.Server
 	handler     http.Handler
 	credentials aws.Credentials
@@ -95,6 +96,7 @@ func (w *world) gateway() *gateway { return w.gatewayFor(w.cluster.Options) }
 func (w *world) gatewayFor(o client.Options) *gateway {
 	g, c := &gateway{world: w}, testcluster.Connect(w, o)
 	var err error
+	g.own = c
 	g.server, err = dynamo.New(dynamo.Options{Keyspace: w.keyspace, Clients: []*client.Client{c}, Tick: tick, Pause: func(step store.Step) {
 		g.mu.Lock()
 		pause := g.pause

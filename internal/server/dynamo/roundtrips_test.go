@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -80,7 +81,7 @@ func TestQueryOfAnIndexTakesTwoRoundTrips(t *testing.T) {
 
 		near.fill("a", 24, 100<<10) // they are now far longer than the other gateway expects
 		budget := &meter{left: 512 << 10}
-		if a, _ := far.query(100, budget); a.Code != "ThrottlingException" || budget.most > 128<<10 {
+		if a, _ := far.query(100, budget); a.Code != "ThrottlingException" || budget.most > kv.MaxPayload {
 			t.Errorf("a query has taken %d bytes before it reserved them, and got %s", budget.most, a.Raw)
 		}
 		budget = &meter{left: plenty}

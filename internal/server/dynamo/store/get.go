@@ -40,7 +40,7 @@ func (s *Store) Get(ctx context.Context, r Ref, consistent bool) (attr.Map, erro
 	return decode(new(memory.NewHold(ctx)), pair)
 }
 
-// GetEach reads items concurrently, and yields them in order until yield returns false. A missing one is nil.
+// GetEach reads items together, and yields them in order until yield returns false. A missing one is nil.
 // It leaves out those that lack a quorum or memory, and fails for that only if it has yielded none.
 func (s *Store) GetEach(ctx context.Context, refs []Ref, consistent bool, yield func(i int, item attr.Map) (more bool, err error)) error {
 	held := memory.NewHold(ctx)
