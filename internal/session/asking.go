@@ -16,13 +16,18 @@ import (
 // A read for which the window has no room is asked for a brief answer, so that short results
 // pass long ones. If its result turns out to be long, it waits here. An exact read that
 // will probably be ordered is asked in the same way, lest its result travel twice.
+//
+// Once maxUnderWay reads are under way, only those that are to be ordered can leave the queue. It may
+// be very long, so it is searched for them only once in each tick.
 func (c *Client) startReads(out *ClientEffects) {
 	if c.ended || len(c.unread) == 0 || len(c.unread)*joinShare < c.justAsked() && c.now <= c.readAt+1 {
 		return // the answer will soon be here, and more of them can join
 	}
 	var full, brief []*reading
 	room, closed := maxUnderWay-len(c.reads), false
-	c.unread = slices.DeleteFunc(c.unread, func(d *reading) bool {
+	search := c.relayed || c.now >= c.searchAt
+	c.searchAt = c.now + 1
+	c.unread = takeWhile(c.unread, func() bool { return room > 0 || search }, func(d *reading) bool {
 		wasteful := !d.indexing.on && d.exact && d.agreed == wire.Digest{} && c.downloads.contended && (d.long || c.downloads.long())
 		ordered := d.state.needsOrder() || c.relayed || wasteful && d.long
 		if c.now < d.indexing.resumeAt || room <= 0 && !ordered || d.state.isHeldBack() && !c.downloads.inTime(d, c.now) {
@@ -48,6 +53,23 @@ func (c *Client) startReads(out *ClientEffects) {
 	})
 	c.askByKind(full, false, out)
 	c.askByKind(brief, true, out)
+}
+
+// takeWhile is slices.DeleteFunc that stops once more reports false. It does not touch the reads that follow.
+func takeWhile(reads []*reading, more func() bool, take func(*reading) bool) []*reading {
+	seen, kept := 0, 0
+	for ; seen < len(reads) && more(); seen++ {
+		if !take(reads[seen]) {
+			reads[kept] = reads[seen]
+			kept++
+		}
+	}
+	if seen == len(reads) { // so that a short queue keeps its array
+		return slices.Delete(reads, kept, seen)
+	}
+	copy(reads[seen-kept:], reads[:kept])
+	clear(reads[:seen-kept])
+	return reads[seen-kept:]
 }
 
 // PendingReads counts the unordered reads that wait for their next question, and those that wait for answers.

@@ -80,8 +80,9 @@ type Client struct {
 	watch  watching
 	heard  []uint64 // by replica: the last question that it answered
 
-	roundsLate bool     // see endLateRounds
-	recency    *Recency // see ShareRecency
+	searchAt   message.Ticks // see startReads
+	roundsLate bool          // see endLateRounds
+	recency    *Recency      // see ShareRecency
 
 	downloads downloads
 	abandoned []*abandoned // oldest first; their bytes count in the window, which bounds them
