@@ -1,6 +1,8 @@
 package pbft
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/internal/base/auth"
 	"github.com/tagma-db/tagma/internal/pbft/message"
 )
@@ -24,7 +26,8 @@ type DueRead struct {
 // readQueue holds the unordered reads that wait for execution to reach their barrier.
 type readQueue struct {
 	quota   quota
-	waiting []waitingRead // by arrival, so barriers ascend; bounded by the quota
+	waiting []waitingRead // by arrival; bounded by the quota
+	checked message.Seq   // no read waits for this slot or an earlier one
 }
 
 type waitingRead struct {
@@ -60,16 +63,20 @@ func (q *readQueue) release(now message.Ticks, executed message.Seq, readable bo
 		q.waiting, q.quota.total = nil, usage{}
 		clear(q.quota.each)
 	}
-	for ; len(q.waiting) > 0; q.waiting = q.waiting[1:] {
-		x := &q.waiting[0]
+	overdue := func(x *waitingRead) bool { return now-x.arrived >= q.quota.p.ViewTimeout }
+	if len(q.waiting) == 0 || executed == q.checked && !overdue(&q.waiting[0]) {
+		return // so the queue is searched at most once for each slot and tick
+	}
+	q.checked = executed
+	q.waiting = slices.DeleteFunc(q.waiting, func(x waitingRead) bool { // an early read may overtake others
 		late := executed < x.barrier
-		if late && now-x.arrived < q.quota.p.ViewTimeout {
-			return
+		if late && !overdue(&x) {
+			return false
 		}
 		out.Reads = append(out.Reads, DueRead{Reading: x.Reading, Late: late})
 		q.quota.add(x.Client, -1, -readCost(x.Read))
-		*x = waitingRead{}
-	}
+		return true
+	})
 }
 
 // readable reports whether the state here may be shown: not before the status
@@ -86,7 +93,7 @@ func (r *Replica) onRead(in Reading) {
 		r.event(Event{Kind: EventIgnored, Reason: message.ReasonUnreadable, Peer: FromClient, Of: message.KindRead})
 		return
 	}
-	barrier := r.log.barrier()
+	barrier := in.Read.Barrier(r.log.barrier())
 	if r.exec.ordered >= barrier {
 		r.eff.Reads = append(r.eff.Reads, DueRead{Reading: in})
 	} else if !r.reads.add(in, barrier, r.now) {

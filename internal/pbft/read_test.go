@@ -1,6 +1,7 @@
 package pbft
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/auth"
@@ -111,5 +112,34 @@ func TestReadIsNotRelayed(t *testing.T) {
 	r.Step(Received{2, w.msg(t, (&message.Read{Keyspace: []byte("k"), Ops: [][]byte{{1}}}).Frame(w.cfg))}, &e)
 	if len(e.Reads) != 0 || len(e.Events) != 1 || e.Events[0].Reason != message.ReasonRelayed {
 		t.Fatalf("%d answers, events %v", len(e.Reads), e.Events)
+	}
+}
+
+// An early read waits for the lower of its horizon and the barrier, and overtakes the reads that wait for more.
+func TestEarlyReadWaitsOnlyForItsHorizon(t *testing.T) {
+	r := newWorld(4).replica(1, nil)
+	r.log.prepared = 3 // and none is executed
+	var e Effects
+	r.Step(Clock{1, 1}, &e)
+	for _, q := range []message.Read{
+		{Nonce: 1}, {Nonce: 2, Early: true, Horizon: 1 << 60}, {Nonce: 3, Early: true, Horizon: 2}, {Nonce: 4, Early: true},
+	} {
+		r.Step(Reading{auth.PublicKey{1}, &q}, &e)
+	}
+	for executed, want := range [][]uint64{{4}, nil, {3}, {1, 2}} {
+		r.reads.release(1, message.Seq(executed), true, &e)
+		var got []uint64
+		for _, d := range e.Reads {
+			if !d.Late {
+				got = append(got, d.Read.Nonce)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("after slot %d the reads %v are answered, want %v", executed, got, want)
+		}
+		e.Reset()
+	}
+	if len(r.reads.waiting)+len(r.reads.quota.each) != 0 {
+		t.Errorf("left over: %+v", r.reads)
 	}
 }

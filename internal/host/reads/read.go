@@ -37,6 +37,9 @@ func (s *Server) beginRead(d pbft.Reading, pinned bool, self int) (
 	a message.ReadAnswer, reason control.Reason, run *readRun) {
 	items := make([]message.ReadItem, len(d.Read.Ops), len(d.Read.Ops)+1)
 	a = message.ReadAnswer{Nonce: d.Read.Nonce, Seq: message.Seq(s.x.Position().Seq), Items: items}
+	if d.Read.Early {
+		a.MarkEarly()
+	}
 	reason = s.x.FenceRead(d.Client, d.Read.Keyspace)
 	if reason == control.Denied {
 		for _, op := range d.Read.Ops {

@@ -10,6 +10,11 @@ type Read struct {
 	Full     int      // replica that sends long results; the others send their digests. FullFromAll: all send them
 	Keyspace []byte   // 1 to MaxKeyspace bytes
 	Ops      [][]byte // 1 to MaxReads, together at most RequestCeiling bytes
+
+	// Early lets the replica answer once it has executed the slot Horizon, even if its read barrier is higher.
+	// That takes the place of one operation (early.go).
+	Early   bool
+	Horizon Seq
 }
 
 const (
@@ -43,8 +48,9 @@ func (q *Read) Frame(c *Config) *wire.Frame {
 	w.U64(q.Nonce)
 	w.U16(uint16(q.Full))
 	w.Bytes(q.Keyspace)
-	w.U16(uint16(len(q.Ops)))
-	for _, op := range q.Ops {
+	ops := q.opsWithHorizon()
+	w.U16(uint16(len(ops)))
+	for _, op := range ops {
 		w.Bytes(op)
 	}
 	return wire.Encode(Header(c, KindRead, wire.NoAuthor), w.B)
@@ -61,6 +67,7 @@ func decodeRead(r *wire.Reader) *Read {
 	for i := range q.Ops {
 		q.Ops[i] = r.Bytes(RequestCeiling)
 	}
+	q.cutHorizon()
 	return q
 }
 

@@ -1,7 +1,6 @@
 package message
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/wire"
@@ -43,7 +42,7 @@ func (p ReadPoint) Encode() []byte {
 // CutPoint returns an indexed read without its point, and that point. It reports false for any other read.
 func (q *Read) CutPoint() (*Read, ReadPoint, bool) {
 	last := len(q.Ops) - 1
-	if last < 1 || !bytes.HasPrefix(q.Ops[last], []byte(readPointPrefix)) {
+	if last < 1 || !isPoint(q.Ops[last]) {
 		return q, ReadPoint{}, false
 	}
 	r := wire.NewReader(q.Ops[last][len(readPointPrefix):])
