@@ -78,6 +78,7 @@ func (c *Client) PendingReads() (queued, asked int) { return len(c.unread), len(
 // questionKind is equal for reads that may share a question.
 type questionKind struct {
 	indexed    bool
+	early      bool // see mayBeEarly
 	point      message.ReadPoint
 	firstRound int        // see firstRoundSize
 	replicas   quorum.Set // of the first round; empty: the nearest
@@ -94,6 +95,7 @@ func (k questionKind) frame(m message.Read, cfg *message.Config) *wire.Frame {
 
 func (c *Client) questionKind(d *reading) questionKind {
 	kind := questionKind{indexed: d.indexing.on, point: d.indexing.point, firstRound: c.firstRoundSize(d)}
+	kind.early = d.mayBeEarly()
 	if d.stale.replicas != 0 {
 		kind.indexed, kind.point.Slot = true, d.stale.slot
 		kind.replicas, kind.claimants = d.stale.replicas, d.stale.claimants
@@ -141,9 +143,13 @@ func (c *Client) putQuestion(reads []*reading, kind questionKind, brief bool, ou
 		source %= len(c.cfg.Members)
 		m.Full = message.BriefFrom + source
 	}
+	renews := c.renew(reads, m.Nonce)
+	if kind.early && !renews {
+		m.Early, m.Horizon = true, highestHorizon(reads)
+	}
 	firstFrame := kind.frame(m, c.cfg)
 	q := question{frame: firstFrame, nonce: m.Nonce, source: source, asked: c.now}
-	if !c.renew(reads, q.nonce) {
+	if !renews {
 		q.first = c.chooseFirst(reads[0], kind, source)
 	}
 	if kind.claimants != 0 { // the other replicas must not wait for a slot that may be invented
@@ -169,6 +175,9 @@ func (c *Client) fillQuestion(reads []*reading, kind questionKind, brief bool) (
 	maxOps, maxSize := message.MaxReads, message.MaxRequest
 	if kind.indexed {
 		maxOps, maxSize = maxOps-1, message.MaxIndexedBytes
+	}
+	if kind.early {
+		maxOps, maxSize = maxOps-1, maxSize-message.HorizonBytes
 	}
 	for _, d := range reads {
 		if size += len(d.op); !brief {

@@ -225,8 +225,10 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 	if n := a.Nonce - c.nonces(); n-1 < c.asked {
 		c.heard[from] = max(c.heard[from], n)
 		c.timeAnswer(from, n, a)
-		c.noteClaim(from, n, a)
-		c.recency.noteAnswer(c.cfg, from, a)
+		if !a.IsEarly() { // only the read barrier makes a slot a claim [I8]
+			c.noteClaim(from, n, a)
+			c.recency.noteAnswer(c.cfg, from, a)
+		}
 	}
 	size := 0
 	slotRead, indexed := a.SlotRead()

@@ -19,6 +19,9 @@ import (
 //     the higher of their slots, and then the others for their present state.
 //  4. After half of MaxAge, the next read's question is a renewal. That read still ends on f+1 answers.
 //
+// The questions of step 3 are early: they name the horizon, and replicas do not wait for the slots after it. The answers
+// are therefore no claims, neither for a renewal nor for an indexed read of the same session.
+//
 // For example, MaxAge is 5 s. At 0 s four replicas claim slots 40, 41, 43 and 9,000, which gives 43. At 1 s the
 // client writes in slot 50. At 2 s a replica that has stopped at slot 45 and a liar give the same old value, but
 // the first cannot claim slot 50, so others are asked. A liar that claims too much makes reads slow, and never wrong.
@@ -110,6 +113,23 @@ func (c *Client) allowStale(d *reading, s Staleness) {
 	if known {
 		d.stale.on, d.after = true, Horizon{members: c.cfg, seq: slot}
 	}
+}
+
+// mayBeEarly reports whether a read's next question is one of step 3. After those, the read may need claims, or wait
+// for the end of a lock. A question for a worker has no room for a horizon.
+func (d *reading) mayBeEarly() bool {
+	fits := !d.indexing.point.Long && len(d.op)+message.HorizonBytes <= message.MaxIndexedBytes
+	return d.stale.on && (d.nonce == 0 || d.stale.replicas != 0) && fits
+}
+
+// highestHorizon returns the slot that an early question waits for. It must cover each read, because q equal answers
+// end one whatever their slots. A correct replica among those has prepared each acknowledged write, and waits for it
+// if the horizon includes it [I8].
+func highestHorizon(reads []*reading) (slot message.Seq) {
+	for _, d := range reads {
+		slot = max(slot, d.after.seq)
+	}
+	return slot
 }
 
 // enter forgets everything if the members or the era have changed. A renewal that is sent afterwards covers it all.

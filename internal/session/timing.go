@@ -91,14 +91,21 @@ func (c *Client) timeQuestion(asked quorum.Set) {
 
 // timeAnswer learns from a replica's answer to a question, also if no read waits for it any
 // more. The time of a long result says more about its length than about the replica.
+//
+// An early answer says nothing about the read barrier. So it leaves the stopwatch to a question that it has
+// overtaken, and lowers only a peak that is forgotten.
 func (c *Client) timeAnswer(from int, question uint64, a *message.ReadAnswer) {
 	r, w := &c.timing.replicas[from], &c.senders[from].stopwatch
 	r.heardAt, r.silentUntil = max(r.heardAt, c.now), 0
-	if question < w.question {
+	early, holdsTo := a.IsEarly(), r.holdsTo
+	if question < w.question || early && question > w.question && c.now-w.began < maxLatency {
 		return
 	}
+	if early {
+		holdsTo += forgetTicks
+	}
 	long := slices.ContainsFunc(a.Items, func(x message.ReadItem) bool { return len(x.Result) > message.BriefResult })
-	if took := min(c.now-w.began, maxLatency); question == w.question && !long && (took >= r.peak || c.now >= r.holdsTo) {
+	if took := min(c.now-w.began, maxLatency); question == w.question && !long && (took >= r.peak || c.now >= holdsTo) {
 		r.peak, r.holdsTo = took, c.now+peakTicks+2*took
 	}
 	*w = stopwatch{}

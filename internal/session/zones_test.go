@@ -21,6 +21,8 @@ type site struct {
 	recanted  string        // if not empty, its result when it is asked for a slot
 	withholds bool          // it sends only digests
 	declines  message.ReadKind
+	barrier   message.Ticks // for which a question waits at its read barrier
+	released  bool          // it is of v0.8, and refuses a horizon like a write
 }
 
 // zones is a session that reads from sites in virtual time.
@@ -119,6 +121,9 @@ func (z *zones) answer(id int, question *message.Read) {
 	s := &z.sites[id]
 	q, point, indexed := question.CutPoint()
 	at := max(z.now, s.pausedTo) + s.roundTrip
+	if !q.Early || s.released {
+		at += s.barrier
+	}
 	if point.Slot > max(s.slot, s.reaches) {
 		at += slotWait
 	} else {
@@ -144,6 +149,11 @@ func (z *zones) answer(id int, question *message.Read) {
 		item = message.ReadItem{Kind: s.declines}
 	}
 	a := &message.ReadAnswer{Nonce: q.Nonce, Seq: s.slot, Items: slices.Repeat([]message.ReadItem{item}, len(q.Ops))}
+	if q.Early && s.released {
+		a.Items = append(a.Items, message.ReadItem{Kind: message.ReadRefused})
+	} else if q.Early {
+		a.MarkEarly()
+	}
 	if indexed {
 		a.AnswerPoint(slot)
 	}

@@ -16,6 +16,10 @@ const (
 	maxAge = 5 * time.Second
 	calls  = 60 // of one kind in one measurement
 
+	// localRead is the virtual time of two round trips within a zone, to the gateway and to its replicas, with room for
+	// their jitter. The wait for a commit adds 10 ms or more.
+	localRead = 5 * time.Millisecond
+
 	writersPerZone = 14
 	writePeriod    = zones * writersPerZone * time.Second / 200
 )
@@ -51,7 +55,7 @@ func (s *site) measure(r reader, id string, consistent bool, check func(string))
 	return took
 }
 
-// expectLocal requires that 95% of each kind of read send nothing out of their zone.
+// expectLocal requires that 95% of each kind of read send nothing out of their zone, and that most wait for no commit.
 func (s *site) expectLocal(load, id string) {
 	for _, r := range pointReaders {
 		s.takeReads()
@@ -63,6 +67,9 @@ func (s *site) expectLocal(load, id string) {
 		s.Logf("%s, zone %d, %s: median %v, p95 %v; %d of %d Reads left the zone", load, s.zone, r.name, took.percentile(50), took.percentile(95), far, all)
 		if all < calls || far-renewals > calls*5/100 {
 			s.Errorf("%s, %d calls of %s in zone %d took %d Reads, and %d left the zone", load, calls, r.name, s.zone, all, far)
+		}
+		if median := took.percentile(50); median > localRead {
+			s.Errorf("%s, %s takes %v in zone %d, want at most %v", load, r.name, median, s.zone, localRead)
 		}
 	}
 }

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/pbft/message"
 )
 
 // staleSteps are the steps at which the stale-reads campaign crashes nodes. The step also selects the run's change.
@@ -50,7 +52,7 @@ func staleReads(w *world) {
 	case "epoch closed":
 		episodes[0] = x.changeMembers
 	}
-	for _, episode := range episodes {
+	for _, episode := range append(episodes, x.readBeforeCommit) {
 		episode()
 		x.heal()
 	}
@@ -224,6 +226,32 @@ func (x *staleRun) writeAndRead() {
 	x.readOften(3, 10)
 	x.w.sleep(x.w.between(0, 60))
 	x.writeOften(x.reader, 2, 20)
+}
+
+// readBeforeCommit: a second correct replica is next to the reader, and gets its Commits late. It has prepared an
+// acknowledged write, and answers early without it. With the laggard and the liars, that can be a quorum.
+func (x *staleRun) readBeforeCommit() {
+	w, r, memo := x.w, x.reader, x.anyMemo()
+	x.begin(longBound)
+	slow := w.nodes[pick(w, slices.DeleteFunc(slices.Clone(w.truth.dir.Group(1).Seats.Nodes), func(id int) bool {
+		return w.nodes[id].lies() || w.nodes[id] == x.laggard
+	})...)]
+	r.distances[slow.id] = 0
+	lags := w.net.drop
+	w.delayFrames(w.between(150, 400), func(to *node, f *wire.Frame) bool {
+		return to == slow && message.Kind(f.Kind) == message.KindCommit
+	})
+	waits := w.net.drop
+	w.net.drop = func(from, to *node, f *wire.Frame) bool { return lags(from, to, f) || waits(from, to, f) }
+	pick(w, r, x.other, x.other).put(memo, func() {
+		for range 3 {
+			if memo.home != nil {
+				r.scanLinearizably(memo, nil)
+			}
+			r.readStale(memo, nil)
+		}
+		x.readOften(3, 10)
+	})
 }
 
 // transferAndRead: the reader's transaction writes to group 1. Often the replies from there are lost, and

@@ -6,7 +6,8 @@ func staleCoverage() []string {
 	all := []string{"reads of any age that ended on f+1 answers", "refusals of stale reads", "reads of a moving keyspace", "later pages", "ranges",
 		"ordinary operations", "first rounds of a quorum", "stale reads after an own write", "stale reads after a commit without a part's reply",
 		"keyspaces that returned within the bound", "shards split", "restore finished", "groups of 4", "groups of 6", "groups of 7",
-		"lagging replicas", "replicas that were cut off", "partitions", "full disks", "view-change votes", "tentative results accepted", "unscripted liars"}
+		"lagging replicas", "replicas that were cut off", "partitions", "full disks", "view-change votes", "tentative results accepted", "unscripted liars",
+		"early answers from an older slot"}
 	for _, kind := range []string{"stale gets", "stale ranges"} {
 		all = append(all, kind, kind+" of an older state", kind+" that ended on f+1 answers")
 	}

@@ -32,6 +32,9 @@ func (a *staleAudit) send(n *node, to auth.PublicKey, f *wire.Frame) bool {
 		return false
 	}
 	a.w.logf("node %d answers question %d from slot %d of group %d: kind %d, revision %d", n.id, uint16(answer.Nonce), answer.Seq, r.id, answer.Items[0].Kind, answer.Items[0].Version)
+	if answer.IsEarly() && !n.lies() && int(answer.Seq) < len(a.w.truth.ledger(r.id).slots) {
+		a.w.Coverage["early answers from an older slot"]++
+	}
 	for _, v := range a.vouchers {
 		if v.n == n {
 			v.distort(r.cfg, to, answer)
