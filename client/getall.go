@@ -54,7 +54,7 @@ type GetResult struct {
 }
 
 // GetAll is [Client.Get] for many keys, and returns a result for each, in their order. It costs far less than separate
-// calls, because it makes one read for each 128 keys, and further ones only if their values exceed 2 MiB.
+// calls, because it makes one read for each 128 keys. It makes more if their values exceed 2 MiB, or one is locked or forbidden.
 //
 // Each key succeeds or fails by itself, and the results are no snapshot. For that, use [Client.Txn].
 func (c *Client) GetAll(ctx context.Context, keys [][]byte, o GetOptions) []GetResult {

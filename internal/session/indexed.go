@@ -165,6 +165,8 @@ func (c *Client) continueIndexed(d *reading) bool {
 	case v.plain >= size.Weak():
 		*x = indexing{}
 		return false
+	case refused && x.point.Long && d.yields:
+		d.yield()
 	case refused && x.point.Long: // too long for a worker; a plain question ends its page sooner, or is ordered
 		*x, d.tooCostly = indexing{}, true
 		c.requeue(d)
@@ -188,6 +190,9 @@ func (c *Client) nextRound(d *reading) {
 		x.misses++
 	}
 	switch {
+	case x.misses >= maxMisses && d.yields:
+		d.yield()
+		return
 	case x.rounds >= maxRounds || x.misses >= maxMisses:
 		c.orderRead(d)
 		return
@@ -203,10 +208,15 @@ func (c *Client) nextRound(d *reading) {
 	c.requeue(d)
 }
 
+// yield ends a read at the next tick. Ordering it would reserve the locked key, which the separate reads
+// that follow do not release.
+func (d *reading) yield() { d.yielded, d.deadline = true, 0 }
+
 // useWorkers makes the further questions of an indexed read long ones.
 func (d *reading) useWorkers() {
 	d.indexing.point.Long, d.indexing.long = true, true
 	d.page, d.long = true, true
+	d.exact = d.exact || d.yields // or one of only f+1 replicas could lower the revision, which callers compare
 }
 
 // awaitWorkers gives an overdue long read the time of a second question, but keeps its nonce. The replicas are

@@ -27,7 +27,7 @@ type Read struct {
 	// IndexedRead, and the driver must know of no move of the keyspace.
 	Stale Staleness
 
-	// Yields ends the read as Blocked once a lock has outlasted its prompt attempts. It suits a read of several keys,
+	// Yields ends the read as Blocked if a lock lasts, or it is too long for a worker. It suits a read of several keys,
 	// whose caller can still get the others.
 	Yields bool
 }

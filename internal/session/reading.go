@@ -37,6 +37,7 @@ type reading struct {
 	unsure        bool // the result may be long
 	tooCostly     bool // for an indexed read; so are probably the pages that follow
 	turnedAway    bool // f+1 replicas have said that they have no time for it now
+	yielded       bool // see yield
 	evicted       int  // how often its ordered result has left the replicas' caches before it arrived
 
 	agreed  wire.Digest // on which enough answers to some question agreed; zero: none
@@ -180,7 +181,8 @@ func (c *Client) clockReads(out *ClientEffects) {
 		if d.state.isHeldBack() {
 			why = message.Busy
 		}
-		out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeNotDone, Status: why, Overloaded: d.turnedAway})
+		out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeNotDone, Status: why,
+			Overloaded: d.turnedAway, Blocked: d.yielded})
 		return true
 	}
 	c.unread = slices.DeleteFunc(c.unread, over)

@@ -19,6 +19,7 @@ type Policy struct {
 	pacers      map[auth.PublicKey]*partPacer
 	costlyUntil map[auth.PublicKey]int64 // see Renews
 	growth      map[auth.PublicKey]*resultGrowth
+	jumps       uint64 // exec.Position.Jumps of the state in which growth was counted
 }
 
 // New returns the Policy of an Executor's replica.
@@ -34,6 +35,10 @@ func New(x *exec.Executor) *Policy {
 
 // Executed must follow each committed slot.
 func (p *Policy) Executed(o *pbft.Ordered, r *exec.Report) {
+	if jumps := p.x.Position().Jumps; jumps != p.jumps { // it has missed the slots that acknowledged results
+		p.jumps = jumps
+		clear(p.growth)
+	}
 	for i := range r.Uses {
 		u := &r.Uses[i]
 		p.countRequest(u)

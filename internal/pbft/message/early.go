@@ -10,8 +10,8 @@ import (
 // An early Read names a horizon, and does not wait for the slots after it (docs/internals/protocol/reads.md).
 //
 // The horizon travels as one more operation, which follows the others and precedes a ReadPoint. A node of v0.8 takes
-// that operation for a put of the key-value store. It refuses it without running, counting or auditing it, and
-// answers the others after its read barrier, as it does any Read. So a client need not know which release it asks.
+// that operation for a put of the key-value store. It refuses it without running it, and audits it only if it denies
+// the whole Read. It answers the others after its read barrier. So a client need not know which release it asks.
 
 const (
 	// horizonPrefix is a put up to its value, which is the slot. One byte of flags follows that.

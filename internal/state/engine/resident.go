@@ -118,9 +118,12 @@ func (c *rowCaches) resident(prefix []byte, tail residentTail, rest int) (row []
 }
 
 // addResident keeps an answer if its keyspace has room for it.
-func (c *rowCaches) addResident(prefix []byte, answer residentRow) {
-	if len(answer.row) > maxResidentBytes || !c.keepsResidents {
+func (c *rowCaches) addResident(prefix []byte, answer residentRow, key, value []byte) {
+	if len(key)+len(value) > maxResidentBytes || !c.keepsResidents {
 		return
+	}
+	if key != nil {
+		answer.row = slices.Concat(key, value)
 	}
 	r := c.residentsOf(prefix)
 	if r == nil {
@@ -157,17 +160,23 @@ func (c *rowCaches) wroteResident(op Op, key, value []byte) {
 	}
 }
 
+func (it *iterator) digest() wire.Digest {
+	if c, buffered := it.tiers[it.top].(*bufferCursor); buffered {
+		return c.buffer.digest(c.cell())
+	}
+	return it.tiers[it.top].(*forestCursor).Digest()
+}
+
 // checkResident compares a hit with the tiers, which know a value's digest without reading it.
-func (e *Engine) checkResident(prefix []byte, rest int, row []byte) {
+// Unlike Engine.Digest, it keeps no digest in the buffer, because an assertion must change nothing.
+func (e *Engine) checkResident(prefix []byte, rest int, key, value []byte) {
 	if !invariants.Enabled() {
 		return
 	}
-	it, n := e.iterator(), len(prefix)+rest
-	same := e.first(it, prefix, rest) == (row != nil)
-	if same && row != nil {
-		same = bytes.Equal(it.key, row[:n])
-		digest, _, _ := e.Digest(row[:n])
-		same = same && digest == sha256.Sum256(row[n:])
+	it := e.iterator()
+	same := e.first(it, prefix, rest) == (key != nil)
+	if same && key != nil {
+		same = bytes.Equal(it.key, key) && it.digest() == sha256.Sum256(value)
 	}
 	if !same && e.Err() == nil {
 		panic(fmt.Sprintf("engine: the resident answer for %x and %d more bytes is outdated", prefix, rest))

@@ -65,6 +65,8 @@ func TestOverlayChangesNoResidentRow(t *testing.T) {
 	r := must(start(t, nil, Options{Store: storage.NewMemRows()}))
 	head, pending := rowOf(1, 1), rowOf(1, 12)
 	r.Write(Set, head, []byte("old"))
+	r.Get(head)
+	_, before := r.Buffered()
 	overlay := r.Overlay()
 	overlay.Get(head)
 	overlay.First(pending, 1)
@@ -77,6 +79,9 @@ func TestOverlayChangesNoResidentRow(t *testing.T) {
 		}
 	}
 	overlay.EndReads()
+	if _, after := r.Buffered(); after != before {
+		t.Errorf("reads have taken the buffer from %d to %d bytes", before, after)
+	}
 }
 
 func TestOutdatedResidentRowIsCaught(t *testing.T) {

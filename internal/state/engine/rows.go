@@ -231,42 +231,48 @@ func (e *Engine) First(prefix []byte, rest int) (key, value []byte, ok bool) {
 		key, value, ok = e.base.First(prefix, rest)
 		return bytes.Clone(key), bytes.Clone(value), ok
 	}
-	var row []byte
-	if tail, short := tailOf(prefix); !short {
-		row = e.firstRow(prefix, rest)
-	} else if row, ok = e.caches.resident(prefix, tail, rest); ok {
-		e.checkResident(prefix, rest, row)
-	} else if row = e.firstRow(prefix, rest); e.Err() == nil {
-		e.caches.addResident(prefix, residentRow{tail, rest, row})
+	tail, short := tailOf(prefix)
+	if !short {
+		return e.lookUp(prefix, rest)
 	}
-	if n := len(prefix) + rest; row != nil {
-		return row[:n:n], slices.Clip(row[n:]), true
+	if row, resident := e.caches.resident(prefix, tail, rest); resident {
+		key, value, ok = splitRow(row, len(prefix)+rest)
+		e.checkResident(prefix, rest, key, value)
+	} else if key, value, ok = e.lookUp(prefix, rest); e.Err() == nil {
+		e.caches.addResident(prefix, residentRow{tail: tail, rest: rest}, key, value)
 	}
-	return nil, nil, false
+	return key, value, ok
 }
 
-// firstRow is First without the resident rows. It returns the key followed by the value, or nil.
-func (e *Engine) firstRow(prefix []byte, rest int) []byte {
+// lookUp is First without the resident rows.
+func (e *Engine) lookUp(prefix []byte, rest int) (key, value []byte, ok bool) {
 	e.lookups++
 	cache := e.caches.of(rest)
-	if entry := cache.get(prefix); entry != nil {
-		return entry.row
-	}
-	it, entry := e.iterator(), new(cachedRow)
-	if rest != 0 && it.lacks(prefix, rest) {
-		return nil // not cached, so that inserts do not evict the rows in use
-	}
-	if e.first(it, prefix, rest) {
-		value := it.value(e.backend.Peek)
-		if e.Err() != nil {
-			return nil
+	entry, n := cache.get(prefix), len(prefix)+rest
+	if entry == nil {
+		it := e.iterator()
+		if rest != 0 && it.lacks(prefix, rest) {
+			return nil, nil, false // not cached, so that inserts do not evict the rows in use
 		}
-		if entry.row = slices.Concat(it.key, value); !cache.admits(len(entry.row)) {
-			return entry.row
+		if entry = new(cachedRow); e.first(it, prefix, rest) {
+			if value = it.value(e.backend.Peek); e.Err() != nil {
+				return nil, nil, false
+			} else if !cache.admits(n + len(value)) {
+				return bytes.Clone(it.key), value, true
+			}
+			entry.row = slices.Concat(it.key, value)
 		}
+		cache.add(prefix, entry)
 	}
-	cache.add(prefix, entry)
-	return entry.row
+	return splitRow(entry.row, n)
+}
+
+// splitRow takes apart a cachedRow's row, whose key has n bytes.
+func splitRow(row []byte, n int) (key, value []byte, ok bool) {
+	if row == nil {
+		return nil, nil, false
+	}
+	return row[:n:n], slices.Clip(row[n:]), true
 }
 
 // Lookups counts the lookups and scans that resident rows have not answered.

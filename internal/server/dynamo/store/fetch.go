@@ -26,7 +26,10 @@ const (
 	maxWaveBytes = 8 * waveBytes
 	// readingBytes is what the client takes for each row of a wave, beside its key and value.
 	readingBytes = 512
-	readsAtOnce  = 128
+	// Rows may be far longer than expected, and are reserved only as they arrive. So at most readsAtOnce rows are on
+	// their way, which may have 50 MB, or else fullReplies replies, which may have as much.
+	readsAtOnce = 128
+	fullReplies = 24
 	// smallWave is how many rows are read at once if their size is not known, or the gateway has no memory for more.
 	smallWave = 16
 	// maxFailedWaves bounds the timeouts for which one request waits. After a wave without any row, the next has all of a batch.
@@ -35,7 +38,7 @@ const (
 
 // expectedSize returns the bytes for each row of the first wave. A few long items do not make that smaller than smallWave.
 func expectedSize(refs []Ref) (bytes int) {
-	const most = waveBytes / smallWave
+	const most = waveBytes/smallWave - readingBytes
 	for _, r := range refs[:min(len(refs), waveRows)] {
 		recent := int(r.Table.sizes.recent.Load())
 		if recent == 0 {
@@ -52,8 +55,6 @@ type fetched struct {
 	at   int64 // a revision of its shard, no later than the one that was read
 	err  error
 }
-
-func (r fetched) failed() bool { return r.err != nil && !errors.Is(r.err, errWaveFull) }
 
 // fetch is fetchEach for a caller that fails unless each row was read.
 func fetch(ctx context.Context, refs []Ref, maxAge time.Duration, yield func(i int, r fetched) (more bool, err error)) (all bool, _ error) {
@@ -73,7 +74,7 @@ func fetchEach(ctx context.Context, refs []Ref, maxAge time.Duration, yield func
 	done, longest, failedWaves := 0, 1, 0
 	for expected := expectedSize(refs); done < len(refs) && failedWaves < maxFailedWaves; expected = longest {
 		held.Release()
-		size := min(max(waveBytes/expected, 1), waveRows, len(refs)-done)
+		size := min(max(waveBytes/(expected+readingBytes), 1), waveRows, len(refs)-done)
 		wave, err := readWave(ctx, refs[done:done+size], maxAge, &held)
 		if err != nil && size > smallWave {
 			wave, err = readWave(ctx, refs[done:done+smallWave], maxAge, &held)
@@ -83,6 +84,7 @@ func fetchEach(ctx context.Context, refs []Ref, maxAge time.Duration, yield func
 			return false, err
 		}
 		longest = max(longest, wave.longest)
+		failed := false
 		for _, r := range wave.rows {
 			if errors.Is(r.err, errWaveFull) { // the next wave, which is smaller, begins here
 				break
@@ -90,9 +92,9 @@ func fetchEach(ctx context.Context, refs []Ref, maxAge time.Duration, yield func
 			if more, err := yield(done, r); !more || err != nil {
 				return false, err
 			}
-			done++
+			done, failed = done+1, failed || r.err != nil
 		}
-		if slices.ContainsFunc(wave.rows, fetched.failed) {
+		if failed {
 			failedWaves++
 		}
 	}
@@ -153,7 +155,11 @@ func (w *wave) read(ctx context.Context, t *Table, indexes []int) {
 		}
 		return w.keep(t, read())
 	}
-	for at, found := range t.rowsFor(1).GetAll(ctx, keys, client.GetOptions{MaxAge: w.maxAge, Admit: admit}) {
+	o := client.GetOptions{MaxAge: w.maxAge, AtOnce: readsAtOnce, Admit: admit}
+	if len(w.refs) > readsAtOnce {
+		o.AtOnce = fullReplies
+	}
+	for at, found := range t.rowsFor(1).GetAll(ctx, keys, o) {
 		w.rows[indexes[at]] = fetched{pair: found.KV, at: found.Revision, err: found.Err}
 		if found.Err == nil && found.KV.Key == nil {
 			t.sizes.note(found.KV)
