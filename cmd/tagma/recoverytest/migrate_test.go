@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,6 +25,7 @@ import (
 	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -42,13 +42,7 @@ func unpackOld(t *testing.T, f compat.Fixture) oldCluster {
 	c.cli = c.program(testcluster.Tagma(t))
 	g, err := client.ReadGenesis(c.path("old/node-0/genesis.json"))
 	c.check(err)
-	testcluster.Await(t, func() error { // the nodes keep their ports, for which package compat takes the same lock
-		lock, err := net.ListenPacket("udp", g.Nodes[0].Address)
-		if err == nil {
-			t.Cleanup(func() { c.check(lock.Close()) })
-		}
-		return err
-	})
+	testport.TakeTurn(t, g.Nodes[0].Address) // the nodes keep their ports
 	return oldCluster{c, c.describeFiles("old")}
 }
 

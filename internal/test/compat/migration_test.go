@@ -1,41 +1,30 @@
 package compat
 
 import (
-	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
 // attachAtOwnPorts returns an unpacked cluster, with no node running.
 //
 // Clients find a cluster, and its successor, only at the addresses that they know. So the nodes keep their ports, which lie outside
-// the ranges of testport, of demos and of ephemeral ports. Concurrent runs of one fixture take turns by binding the first port for UDP.
+// the ranges of testport, of demos and of ephemeral ports.
 func attachAtOwnPorts(t *testing.T, dir string) *testcluster.Processes {
-	address := genesisOf(dir).Nodes[0].Address
-	for poll := time.Tick(50 * time.Millisecond); ; <-poll { // the holder may be a test that takes longer than testenv.Patience
-		lock, err := net.ListenPacket("udp", address)
-		if errors.Is(err, syscall.EADDRINUSE) {
-			continue
-		}
-		check(t, err)
-		t.Cleanup(func() { check(t, lock.Close()) })
-		return testcluster.Attach(t, dir)
-	}
+	testport.TakeTurn(t, genesisOf(dir).Nodes[0].Address)
+	return testcluster.Attach(t, dir)
 }
 
 func genesisOf(cluster string) *client.Genesis {

@@ -1,11 +1,13 @@
 package testport
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"runtime"
 	"syscall"
+	"time"
 )
 
 const lowest, span = 10_000, 9_000
@@ -39,6 +41,22 @@ func Range(t Owner, n int) int {
 	}
 	t.Fatalf("found no %d free ports: %v", n, err)
 	return 0
+}
+
+// TakeTurn waits until no other test uses a cluster with fixed ports, and keeps others waiting until the test ends.
+// The address is that of its first node. The wait has no limit, because the holder may be a long test.
+func TakeTurn(t Owner, address string) {
+	t.Helper()
+	for poll := time.Tick(50 * time.Millisecond); ; <-poll {
+		lock, err := net.ListenPacket("udp", address)
+		if errors.Is(err, syscall.EADDRINUSE) {
+			continue
+		} else if err != nil {
+			t.Fatalf("cannot lock %s: %v", address, err)
+		}
+		t.Cleanup(func() { _ = lock.Close() })
+		return
+	}
 }
 
 func reserve(t Owner, port int) error {
