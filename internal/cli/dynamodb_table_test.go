@@ -313,7 +313,8 @@ func TestTableDeleteSparesARestoredTable(t *testing.T) {
 			return
 		}
 		refused := code != exitDone && strings.Contains(stderr.String(), "was restored")
-		if restored != exitDone || !refused && !(wasDeleted && code == exitDone) || !d.has("pen") {
+		finishedFirst := wasDeleted && code == exitDone
+		if restored != exitDone || !refused && !finishedFirst || !d.has("pen") {
 			t.Errorf("at request %d, the restore exits with %d, and the deletion with %d: %s", n, restored, code, &stderr)
 		}
 	}

@@ -29,17 +29,6 @@ func (x *table) partsOfWidth(width int, keyspace []byte, count int) *message.Req
 	return x.next(keyspace, 2, ops...)
 }
 
-// putMany puts so many times 128 keys.
-func (x *table) putMany(keyspace []byte, txns int, lease int64) {
-	for i := range txns {
-		var op kv.Txn
-		for j := range kv.MaxTxnOps {
-			op.Then = append(op.Then, kv.Put{Key: fmt.Append(nil, "key", i, j), Lease: lease})
-		}
-		x.expect(kv.CodeOK, keyspace, op)
-	}
-}
-
 func TestAbandonedPartsLeaveFewFences(t *testing.T) {
 	x := newTable(t, 0, 0)
 	before := x.keyspaces()

@@ -35,7 +35,7 @@ var (
 		"the rounds do not fill this buffer, which has a constant limit": {"message.Opener.young", "pbft.path.repeats",
 			"pbft.slotLog.unconfirmed", "readindex.History.moments", "directory.ownerIndex.moved"},
 		"caches of rows and tree nodes have a share of Options.Journal": {"rowstore.Values.", "rowstore.cachedValue.", "*rowstore.cachedValue",
-			"engine.cachedRow.", "engine.buffer.chunks", "packed."},
+			"engine.cachedRow.", "engine.rowCache.", "engine.resident", "*engine.resident", "engine.buffer.chunks", "packed."},
 		"each client key keeps its floor of sessions, its allowance and its pacer": {"rows of part 0 with tag 0x03", "rows of part 0 with tag 0x07",
 			"local.Policy.pacers", "*local.partPacer"},
 	}
