@@ -91,6 +91,7 @@ func TestStreamOutlivesItsTable(t *testing.T) {
 }
 
 func TestNoGatewayServesTheItemsOfADeletedTable(t *testing.T) {
+	testenv.Slow(t)
 	inVirtualTime(t, func(t *testing.T, g *gateway) {
 		g.create(2, false)
 		g.put("a", "old")
@@ -185,6 +186,7 @@ func TestDeletedTableIsNotServedWhileItsSchemaIsDown(t *testing.T) {
 }
 
 func TestOverdueDeletedTableWaitsForAGateway(t *testing.T) {
+	testenv.Slow(t)
 	inVirtualTime(t, func(t *testing.T, g *gateway) {
 		g.createStreamed(1, bothImages)
 		g.do("DeleteTable", itemsTable)
@@ -199,6 +201,7 @@ func TestOverdueDeletedTableWaitsForAGateway(t *testing.T) {
 }
 
 func TestAnotherGatewayFinishesADeletionAndKeepsTheStream(t *testing.T) {
+	testenv.Slow(t)
 	inVirtualTime(t, func(t *testing.T, g *gateway) {
 		old := g.createStreamed(1, bothImages)
 		g.put("a", "red")
@@ -217,6 +220,7 @@ func TestAnotherGatewayFinishesADeletionAndKeepsTheStream(t *testing.T) {
 }
 
 func TestOldestStreamOfAnOftenDeletedTableExpiresEarly(t *testing.T) {
+	testenv.Slow(t)
 	inVirtualTime(t, func(t *testing.T, g *gateway) {
 		var arns []string
 		for range 9 {
@@ -234,6 +238,7 @@ func TestOldestStreamOfAnOftenDeletedTableExpiresEarly(t *testing.T) {
 }
 
 func TestDeletionAtTheQuotaLosesNoRecord(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	cluster := startCluster(t, nil)
 	g := newWorld(t, cluster).gateway()
@@ -253,6 +258,7 @@ func TestDeletionAtTheQuotaLosesNoRecord(t *testing.T) {
 }
 
 func TestPurgeSparesARestoredTable(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	g := newWorld(t, startCluster(t, nil)).gateway()
 	first := g.createStreamed(2, bothImages)
@@ -279,6 +285,7 @@ func TestPurgeSparesARestoredTable(t *testing.T) {
 }
 
 func TestNoWriteFollowsTheEndOfADeletedTablesStream(t *testing.T) {
+	testenv.Slow(t)
 	inVirtualTime(t, func(t *testing.T, g *gateway) {
 		old := g.createStreamed(4, bothImages)
 		writer, rows := g.gateway(), g.table()
@@ -319,6 +326,7 @@ func TestNoWriteFollowsTheEndOfADeletedTablesStream(t *testing.T) {
 
 // The gateway has cleared the fences of an earlier table, and then finds the next one of that name marked.
 func TestLateDeletionStopsTheWritersOfTheNextTable(t *testing.T) {
+	testenv.Slow(t)
 	inVirtualTime(t, func(t *testing.T, g *gateway) {
 		g.create(1, false)
 		deletion, deleted := g.breakAt(1, store.BeforeDrop), make(chan answer)
@@ -350,6 +358,7 @@ func TestLateDeletionStopsTheWritersOfTheNextTable(t *testing.T) {
 
 // The restore of a group can bring back the schema from before the deletion, while the name stays free.
 func TestDeletedTableWithARestoredSchemaHasNoStream(t *testing.T) {
+	testenv.Slow(t)
 	inVirtualTime(t, func(t *testing.T, g *gateway) {
 		old := g.createStreamed(1, bothImages)
 		rows, saved := g.table(), g.schema().Encode()

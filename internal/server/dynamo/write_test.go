@@ -154,8 +154,8 @@ func transaction(count int, action, rest string) string {
 	return `{"TransactItems": [` + strings.Join(actions, ",") + `]` + rest + `}`
 }
 
+// It runs alone, because under the race detector other tests can slow it beyond the protocol's deadline of 7 s.
 func TestTransactionOfAHundredItems(t *testing.T) {
-	t.Parallel()
 	cluster := startCluster(t, nil)
 	for _, shards := range []int{1, 256} {
 		g := newWorld(t, cluster).gateway()
