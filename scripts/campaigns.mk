@@ -16,7 +16,7 @@ whole-past: ## 1,000 seeds of transfers across skewed groups, whose dumps, past 
 	TIER=long $(GO) test -count=1 -run '^TestPastHasWholeTransactions$$' ./client
 
 worst-operation: ## no operation that a hostile tenant draws with SEED holds a node's loop for 100 ms of CPU time (Linux; HABITS)
-	WORST_SEED=$(SEED) WORST_HABITS=$(HABITS) $(GO) test -count=1 -tags timed -timeout 1h -run '^TestWorstOperation$$' -v ./internal/host/exec
+	WORST_SEED=$(SEED) WORST_HABITS=$(HABITS) $(GO) test -count=1 -tags timed -timeout 1h -run '^TestWorstOperation$$' -bench '^$$' -v ./internal/host/exec
 
 check-root: ## commands that root runs in other users' directories (needs root)
 	$(GO) test -count=1 -tags root -run '^TestRoot' ./internal/base/asowner ./node/internal/scratch ./internal/tool/health ./internal/cli
