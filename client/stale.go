@@ -80,7 +80,8 @@ func (c *Client) askStale(ctx context.Context, k *conn.Call) (_ kv.Result, done 
 	}
 	result, err := decodeAnswer(out.Result)
 	_, isRange := result.Reply.(kv.RangeReply)
-	if _, isTxn := result.Reply.(kv.TxnReply); err != nil || !isRange && !isTxn {
+	_, isTxn := result.Reply.(kv.TxnReply)
+	if hasPairs := isRange || isTxn; err != nil || !hasPairs {
 		return kv.Result{}, false, nil
 	}
 	if out.Read {
