@@ -12,6 +12,8 @@ func (s *store) check(ops []Op) Code {
 	}
 	deletes, ranges := 0, rangeDeletes(ops)
 	s.mayDefer = ranges > 0 && protocol.Has(s.protocol, protocol.LargeOperations) && len(s.pending())+ranges <= maxPending
+	var puts []placed
+	sorted := false // puts is filled for the first delete that asks for previous pairs
 	for i, op := range ops {
 		var prev Interval
 		switch op := op.(type) {
@@ -48,9 +50,12 @@ func (s *store) check(ops []Op) Code {
 				continue
 			}
 			prev = op.Interval
-			for _, o := range ops[:i] {
-				if p, ok := o.(Put); ok && op.Contains(p.Key) {
-					s.room -= minKV + len(p.Key) + len(p.Value)
+			if !sorted {
+				puts, sorted = sortedPuts(ops), true
+			}
+			for _, p := range prev.covered(puts) {
+				if p.at < i {
+					s.room -= minKV + len(p.key) + len(ops[p.at].(Put).Value)
 				}
 			}
 			if c != nil {

@@ -3,6 +3,7 @@ package kv
 import (
 	"bytes"
 	"slices"
+	"sort"
 )
 
 // placed is a key that the operation at a place of a branch may put: itself, or within
@@ -11,6 +12,27 @@ type placed struct {
 	key    []byte
 	at     int
 	within bool
+}
+
+func (p placed) compare(other placed) int { return bytes.Compare(p.key, other.key) }
+
+// sortedPuts returns the puts among operations of which none is a transaction, ascending by key.
+func sortedPuts(ops []Op) (puts []placed) {
+	for at, op := range ops {
+		if p, ok := op.(Put); ok {
+			puts = append(puts, placed{key: p.Key, at: at})
+		}
+	}
+	slices.SortFunc(puts, placed.compare)
+	return puts
+}
+
+// covered returns those of the sorted puts that are in the interval. It searches for both ends, because
+// a transaction may have thousands of intervals that each cover thousands of puts.
+func (i Interval) covered(puts []placed) []placed {
+	first, _ := slices.BinarySearchFunc(puts, placed{key: i.Key}, placed.compare)
+	puts = puts[first:]
+	return puts[:sort.Search(len(puts), func(n int) bool { return !i.Contains(puts[n].key) })]
 }
 
 // clashes reports whether a branch may put a key twice, or put and delete it; of a
@@ -39,7 +61,7 @@ func clashes(ops []Op) bool {
 			})
 		}
 	}
-	slices.SortFunc(puts, func(a, b placed) int { return bytes.Compare(a.key, b.key) })
+	slices.SortFunc(puts, placed.compare)
 	for i := 1; i < len(puts); i++ {
 		if puts[i-1].at != puts[i].at && bytes.Equal(puts[i-1].key, puts[i].key) {
 			return true
@@ -60,11 +82,7 @@ func clashes(ops []Op) bool {
 // meets reports whether an operation that clashes with a delete of this interval at a
 // place puts a key into it.
 func (i Interval) meets(puts []placed, at int, within bool) bool {
-	first, _ := slices.BinarySearchFunc(puts, i.Key, func(p placed, key []byte) int { return bytes.Compare(p.key, key) })
-	for _, p := range puts[first:] {
-		if !i.Contains(p.key) {
-			return false
-		}
+	for _, p := range i.covered(puts) {
 		if p.at != at && (!within || !p.within || p.at > at) {
 			return true
 		}

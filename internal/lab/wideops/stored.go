@@ -50,7 +50,14 @@ func (h *Habit) storedTxn(keys func() kv.Interval, flat bool) kv.Txn {
 	}
 	first, second := op[h.Choose(len(op))], op[h.Choose(len(op))]
 	txn := kv.Txn{Then: list(count, first), Else: list(count*h.choice("else", 0, 1), second)}
-	if !flat && h.flag("nested") {
+	if h.flag("mixed") {
+		txn.Then = append(txn.Then[:count/2], list(count-count/2, second)...)
+	}
+	switch {
+	case flat || !h.flag("nested"):
+	case h.flag("both nested branches"):
+		txn.Then = []kv.Op{kv.Txn{Then: list(count/2, first), Else: list(max(count/2-1, 0), second)}}
+	default:
 		txn.Then = nil
 		for range min(h.choice("nested transactions", 1, 2, 3, 63), kv.TxnOpsCeiling/count-1) {
 			txn.Then = append(txn.Then, kv.Txn{Then: list(count, first)})
