@@ -22,10 +22,10 @@ done
 
 # race FLAGS_AND_PACKAGES…: the detector drops a race whose earlier access has left its history.
 # With the default size, a race between accesses that are seconds apart is reported only by chance.
-status=0
+status=0 limit=40m
 race() {
   local began=$SECONDS
-  CGO_ENABLED=1 GOGC=400 GOEXPERIMENT=$experiment GORACE=history_size=7 go test -race -short -vet=off -timeout 20m "${compiler[@]}" "${runner[@]}" "$@" || status=1
+  CGO_ENABLED=1 GOGC=400 GOEXPERIMENT=$experiment GORACE=history_size=7 go test -race -short -vet=off -timeout "$limit" "${compiler[@]}" "${runner[@]}" "$@" || status=1
   printf '%5d s  race up to %s\n' $((SECONDS - began)) "${*: -1}"
 }
 
@@ -54,10 +54,17 @@ drivers='examples|internal/tool/admin/clitest|internal/test/(arch|compat|modules
 separate='client|internal/cli|cmd/tagma/recoverytest|node'
 packages=$(go list ./... | grep -Evx "$(go list -m)/(($pure|$sequential|$drivers)(/.*)?|$separate)")
 clusters=(./cmd/tagma/recoverytest ./internal/state/proof/live ./internal/cluster/route ./node)
+longest=()
 if [[ ${TIER:-quick} == quick && -z ${SLOW:-} ]]; then
   concurrent=$(git grep --untracked -lE '^[[:space:]]*go [[:alpha:]]|\.(Go|AfterFunc)\(' -- '*.go' ':!*_test.go' | sed "s,/[^/]*\$,,; s,^,$(go list -m)/,")
   packages=$(grep -xF "$concurrent" <<<"$packages")
-  clusters=(./node)
+  clusters=(./node) limit=20m
+  # These take more than half of the time of package dynamo, whose shorter tests run the same goroutines.
+  longest=(BackfillLeavesChangedItemsToTheirWriters ConsumersFindNewShardsByTheirIDs FullTableCanBeEmptiedAndDeleted
+    InterruptedDeletionIsFinished LaggingConsumerFollowsSplits LimitsOfATransactionAreNamed LongAnswersAreCutOrRefused
+    LongNamesAreListedInOrder PagesHaveEachItemOnce RestoredTableHasItsSchemaForRunningGateways
+    ScanFromStoredBytesEqualsThatOfDecodedItems SlowDeletionSparesARestoredTable
+    StreamHasTheWritesBetweenItsBeginningAndItsEnd TransactionOfAHundredItems WorkOfACallDoesNotDependOnTheShards)
 fi
 
 # The skipped tests of storage damage a log or manifest thousands of times, in one goroutine.
@@ -67,7 +74,7 @@ fi
 # shellcheck disable=SC2086 # one argument per package
 race -skip "^FuzzRedactLog\$|$(named DynamoDBChargesABatchWhatItTakes LogBitFlips LogCutCrash LogHistories LogTornTail ManifestBitFlips Mix RepairableLogHistories \
   RepairNeverShortensTheLog RepairOfEveryBlock RepairOfEveryBlockOfVersion1 RepairOfEveryPage RepairOfLostAndMisdirectedWrites \
-  RepairSurvivesAPowerLossAtEveryStep RowsBitFlips)" $packages ./internal/state/rowstore
+  RepairSurvivesAPowerLossAtEveryStep RowsBitFlips "${longest[@]}")" $packages ./internal/state/rowstore
 
 # The skipped tests only run that binary, apart from the last, whose faults TestExitCode1MeansNoChange races.
 race -skip "$(named Backup Commands Demo DemoNamesTheLiar EvidenceOutlivesARestart Formats FourCorruptWALsAreRepaired ImportFollows KillAll \
