@@ -1,6 +1,8 @@
 package kv
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 )
@@ -13,6 +15,7 @@ import (
 //   - A key that exists counts as loadedRows more if the scan may read its version, and not only its row's key.
 //   - A key that the operation names, or deletes without a pending delete, counts as keyRows.
 //   - A named key counts as versionRows more if its present version is read or overwritten (manykeys.go).
+//   - Among many named keys, a new one with a lease counts twice.
 //   - A far value that it reads counts as keyRows, and a row for each farRowBytes.
 //
 // For example, a transaction may compare and overwrite 2,048 keys, or delete 2,500 and put as many new
@@ -50,6 +53,11 @@ func (l Limits) ReplayEvents() int {
 	return min(l.rows()/(keyRows+versionRows+6), maxCount)
 }
 
+func (s *store) isLongReplay(op Op) bool {
+	replay, ok := withoutTable(bare(op)).(Replay)
+	return ok && len(replay.Events) > LimitsAt(s.protocol, s.limits).ReplayEvents()
+}
+
 // hasAllowance is false for an indexed read, which a worker runs beside the loop if it is long.
 func (s *store) hasAllowance() bool {
 	return protocol.Has(s.protocol, protocol.ShortOperations) && s.scope == nil
@@ -73,6 +81,16 @@ func (s *store) spend(rows int) {
 // exhausted reports whether the operation will be refused, so that further scans may as well find nothing.
 func (s *store) exhausted() bool { return s.left < 0 && s.hasAllowance() }
 
+// passingRows is what a version row counts for in a scan. While the keys of an ended lease are being deleted,
+// the scan reads every version with a lease, to learn which one that is.
+func (s *store) passingRows(key []byte, kind uint8, pending pendingDeletes) int {
+	rows := 1 + len(key)/64 + len(pending)/8
+	if isLeased(kind) && slices.ContainsFunc(pending, (*pendingDelete).endsLease) && s.hasAllowance() {
+		rows += loadedRows
+	}
+	return rows
+}
+
 // loading returns a yield that pays for reading each version, and with values for its far value too.
 func (s *store) loading(values bool, yield func(row) bool) func(row) bool {
 	if !s.hasAllowance() {
@@ -84,6 +102,12 @@ func (s *store) loading(values bool, yield func(row) bool) func(row) bool {
 		}
 		return yield(r)
 	}
+}
+
+// discardsTooMuch reports whether the reads of a transaction have loaded so many far values which then did not
+// fit its answer that it leaves out all further ones. The allowance cannot stop a branch that has begun to write.
+func (s *store) discardsTooMuch() bool {
+	return s.discarded > MaxPayload && !s.whole && s.hasAllowance()
 }
 
 // txnRows is how many rows a transaction may pass, besides looking up its keys. It may be negative.

@@ -271,3 +271,92 @@ func TestRefusedTransactionScansNoFurther(t *testing.T) {
 		}
 	}
 }
+
+// inNested spreads operations over nested transactions of the longest ordinary length.
+func inNested(count int, op func(i int) kv.Op) (txn kv.Txn) {
+	for first := 0; first < count; first += kv.MaxTxnOps {
+		var within kv.Txn
+		for i := first; i < min(first+kv.MaxTxnOps, count); i++ {
+			within.Then = append(within.Then, op(i))
+		}
+		txn.Then = append(txn.Then, within)
+	}
+	return txn
+}
+
+// A branch that writes cannot stop half way, so it must pay for these beforehand.
+func TestSingleKeysOfAWritingBranchCountTowardsTheAllowance(t *testing.T) {
+	for name, c := range map[string]struct {
+		op         func(i int) kv.Op
+		fits, over int
+	}{
+		"reads":           {func(i int) kv.Op { return kv.Range{Interval: kv.Key(numbered(i))} }, 2200, 2400},
+		"reads of a past": {func(i int) kv.Op { return kv.Range{Interval: kv.Key(numbered(i)), Revision: 2} }, 2200, 3700},
+		"new leased keys": {func(i int) kv.Op { return kv.Put{Key: numbered(10_000 + i), Lease: 1} }, 3100, 3300},
+	} {
+		v := &versioned{protocol: protocol.Newest}
+		v.do(t, wideTxn(4000, 0))
+		v.do(t, kv.Grant{ID: 1, TTL: 100})
+		for _, count := range []int{c.over, c.fits} {
+			txn := inNested(count, c.op)
+			txn.Then = append(txn.Then, kv.Put{Key: []byte("z")})
+			if code := v.do(t, txn).Code; (code == kv.CodeOK) != (count == c.fits) || code != kv.CodeOK && code != kv.CodeTooManyRows {
+				t.Errorf("%d %s give %v", count, name, code)
+			}
+		}
+	}
+}
+
+type loadCounting struct {
+	versioned
+	loaded int // bytes
+}
+
+func (l *loadCounting) Get(key []byte) ([]byte, bool) {
+	value, ok := l.versioned.Get(key)
+	l.loaded += len(value)
+	return value, ok
+}
+
+func TestTransactionLoadsFewValuesThatDoNotFitItsAnswer(t *testing.T) {
+	const size = kv.MaxPayload/2 - 1000
+	large, small := kv.Range{Interval: kv.Key(numbered(0))}, kv.Range{Interval: kv.Key(numbered(1))}
+	for _, last := range []kv.Op{small, kv.Put{Key: []byte("z")}} {
+		l := &loadCounting{versioned: versioned{protocol: protocol.Newest}}
+		l.do(t, kv.Put{Key: large.Key, Value: make([]byte, size)})
+		l.do(t, kv.Put{Key: small.Key, Value: []byte("small")})
+		txn := kv.Txn{Then: append(slices.Repeat([]kv.Op{large}, 100), small, last)}
+		r, err := kv.DecodeResult(kv.Machine{}.Execute(l, machine.Call{Op: txn.Encode(), Protocol: protocol.Newest}))
+		if err != nil || r.Code != kv.CodeOK || l.loaded > 6*size {
+			t.Fatalf("it gives %v, %v after loading %d bytes", r.Code, err, l.loaded)
+		}
+		for i, reply := range r.Reply.(kv.TxnReply).Replies[:101] {
+			got, fits := reply.(kv.RangeReply), i < 2 || i == 100
+			if fits != (len(got.KVs) == 1) || got.More == fits || !fits && !slices.Equal(got.Next, large.Key) {
+				t.Errorf("read %d has %d keys, and more from %q", i, len(got.KVs), got.Next)
+			}
+		}
+	}
+}
+
+// Each key counts for 126 rows, and for 129 while its version must be read for its lease.
+func TestKeysBesideAnEndedLeaseCountAsLoaded(t *testing.T) {
+	const keys = 630
+	k := newCounting(t, 0)
+	k.do(t, kv.Grant{ID: 1, TTL: 100})
+	k.do(t, kv.Grant{ID: 2, TTL: 100})
+	for i := range keys {
+		k.do(t, kv.Put{Key: wideKey(i), Lease: int64(1 + i%2)})
+	}
+	count := kv.Range{Interval: everything, CountOnly: true}
+	if code := k.do(t, count).Code; code != kv.CodeOK {
+		t.Fatalf("with both leases, a count gives %v", code)
+	}
+	k.do(t, kv.Revoke{ID: 1})
+	if code := k.do(t, count).Code; code != kv.CodeTooManyRows {
+		t.Errorf("after the end of one, it gives %v", code)
+	}
+	if left := k.countInParts(t, everything); left != keys/2 {
+		t.Errorf("%d keys are left, want %d", left, keys/2)
+	}
+}

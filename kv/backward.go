@@ -48,7 +48,7 @@ func (b *backwardScan) step(key []byte) bool {
 		}
 		b.current, b.versions = row{stem: append(b.current.stem[:0], stem...)}, 0
 	}
-	s.left -= 1 + len(key)/64 + len(b.pending)/8
+	s.left -= s.passingRows(key, kind, b.pending)
 	if s.left < 0 {
 		s.rest = keyOf(stem)
 		return false

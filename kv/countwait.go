@@ -135,8 +135,7 @@ func (s *store) requestCount(c *keyCount) {
 
 // inexact reports whether a count is unfinished, or may include the keys of a lease that has ended.
 func (s *store) inexact(c *keyCount) bool {
-	ended := func(p *pendingDelete) bool { return p.lease != 0 }
-	return !c.finished() || c.live > 0 && slices.ContainsFunc(s.pending().affecting(c.keys, s.revision), ended)
+	return !c.finished() || c.live > 0 && slices.ContainsFunc(s.pending().affecting(c.keys, s.revision), (*pendingDelete).endsLease)
 }
 
 // reserveCounted is reserveRoom for a counted delete, and reports whether its pairs fit. They may lie far

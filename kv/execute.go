@@ -177,6 +177,9 @@ func (s *store) runAllowed(op Op) (Reply, Code) {
 	if !protocol.Has(s.protocol, protocol.Sweeps) && contains(op, isSweep) {
 		return nil, CodeMalformed
 	}
+	if s.isLongReplay(op) { // before rights and locks are looked up for each event
+		return nil, CodeTooManyRows
+	}
 	if s.permanent && erases(op) {
 		return nil, CodePermanent
 	}
@@ -343,7 +346,7 @@ func (s *store) apply(ops []Op, replies []Reply) Code {
 		return CodeConflict
 	}
 	for _, op := range ops {
-		s.payForWrite(op, true)
+		s.payForVersion(op, true)
 	}
 	if code := s.check(ops); code == CodeKeyNotFound && s.exhausted() { // it did not look
 		return CodeTooManyRows
@@ -376,14 +379,14 @@ func (s *store) apply(ops []Op, replies []Reply) Code {
 // tryRanges passes the rows that the branch is going to read, before anything is
 // written: one row of a single key goes without saying.
 func (s *store) tryRanges(ops []Op) {
-	room, left := s.room, s.left
+	room, discarded, left := s.room, s.discarded, s.left
 	for _, op := range ops {
 		if op, reads := op.(Range); reads && !op.single() {
 			s.ignoresVacancies = op.Revision > 0 // a delete before it may make them too new
 			s.rangeKeys(op)
 		}
 	}
-	s.room, s.ignoresVacancies = room, false
+	s.room, s.discarded, s.ignoresVacancies = room, discarded, false
 	s.spend(left - s.left) // the branch passes them again
 }
 

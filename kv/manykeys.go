@@ -69,20 +69,36 @@ func (s *store) payFor(v *foundVersion) {
 	}
 }
 
-// payForWrite pays for the version that a put reads, or a delete if the key has a lease. With read, it also
-// reads that at once, while the tree's cursor is still on its leaf.
-func (s *store) payForWrite(op Op, read bool) {
-	var key []byte
-	put, isPut := op.(Put)
-	if del, ok := op.(DeleteRange); ok && del.single() {
-		key = del.Key
-	} else if isPut {
-		key = put.Key
-	}
-	if s.found == nil || key == nil {
+// payForVersion pays for the version that an operation on one key needs: a put, a read, or a delete if the key
+// has a lease. With read, it also reads that at once, while the tree's cursor is still on its leaf.
+func (s *store) payForVersion(op Op, read bool) {
+	if s.found == nil {
 		return
 	}
-	if r, exists := s.newest(key); exists && (isPut || isLeased(r.kind)) {
+	var key []byte
+	onlyLeased, creation := false, 0
+	switch op := op.(type) {
+	case Put:
+		if key = op.Key; op.Lease != 0 {
+			creation = keyRows
+		}
+	case DeleteRange:
+		if op.single() {
+			key, onlyLeased = op.Key, true
+		}
+	case Range:
+		if op.single() && op.Revision > 0 {
+			s.spend(versionRows)
+		} else if op.single() && !op.CountOnly {
+			key = op.Key
+		}
+	}
+	if key == nil {
+		return
+	}
+	if r, exists := s.newest(key); !exists {
+		s.spend(creation)
+	} else if !onlyLeased || isLeased(r.kind) {
 		if s.payFor(s.findVersion(key)); read {
 			r.record()
 		}

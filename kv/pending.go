@@ -73,6 +73,8 @@ func (p *pendingDelete) covers(r row) bool {
 		(p.lease == 0 || p.lease == r.lease())
 }
 
+func (p *pendingDelete) endsLease() bool { return p.lease != 0 }
+
 // pendingDeletes are in the order of their creation.
 type pendingDeletes []*pendingDelete
 

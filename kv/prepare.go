@@ -156,7 +156,7 @@ func takeCreateMarks(writes []Op) map[string]bool {
 // preview returns the replies that a flat branch would give, and writes nothing.
 func (s *store) preview(branch []Op) (replies []Reply, _ Code) {
 	for _, op := range branch {
-		s.payForWrite(op, false)
+		s.payForVersion(op, false)
 	}
 	if code := s.check(branch); code != CodeOK {
 		return nil, code

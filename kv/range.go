@@ -157,14 +157,17 @@ func (p *picker) fetch() {
 	slices.SortFunc(p.kept, func(a, b picked) int { return p.op.compare(&a.KV, &b.KV) })
 	p.size = 0
 	for i := range p.kept {
-		one := &p.kept[i]
+		one, missing := &p.kept[i], false
 		if one.far != nil {
 			if scope := p.store.scope; scope != nil && scope.Spent() {
 				return
 			}
-			one.Value = bytes.Clone(p.store.far(one.far))
+			if missing = p.store.discardsTooMuch(); !missing {
+				one.Value = bytes.Clone(p.store.far(one.far))
+			}
 		}
-		if p.exceeds(p.size+one.size(), i+1) {
+		if missing || p.exceeds(p.size+one.size(), i+1) {
+			p.store.discarded += len(one.Value)
 			p.kept = p.kept[:i]
 			p.leave(one)
 			return

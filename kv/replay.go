@@ -18,9 +18,6 @@ const maxRevision = 1 << 62
 
 // checkReplay finds what a store could not have written.
 func (s *store) checkReplay(op Replay) Code {
-	if len(op.Events) > LimitsAt(s.protocol, s.limits).ReplayEvents() {
-		return CodeTooManyRows
-	}
 	last, weights := s.revision, map[int64]uint32{}
 	for i := range op.Events {
 		e := &op.Events[i]

@@ -60,7 +60,8 @@ type store struct {
 
 	ignoresVacancies bool // scans pass every deleted key; see tryRanges
 
-	found foundVersions // nil unless the operation names many keys
+	found     foundVersions // nil unless the operation names many keys
+	discarded int           // bytes of values that were loaded and did not fit the answer
 
 	unstamped      bool     // commit records no timestamp
 	used           usedTime // see keyspaceSecond
@@ -229,7 +230,7 @@ func (s *store) visitStored(i Interval, revision int64, pending pendingDeletes, 
 		s.scan(from, hi, func(key []byte, value func() []byte) bool {
 			stem, mod, sub, kind := splitVersion(key)
 			old := bytes.Equal(stem, decided)
-			if s.left -= 1 + len(key)/64 + len(pending)/8; s.left < 0 {
+			if s.left -= s.passingRows(key, kind, pending); s.left < 0 {
 				if s.rest = keyOf(stem); old {
 					s.rest = append(s.rest, 0)
 				}
