@@ -2,9 +2,12 @@ package client
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -147,4 +150,69 @@ func TestLockWithManyWaitersIsFoundAgain(t *testing.T) {
 	if held, err := c.Lock(t.Context(), name, 1, nil, nil); err != nil || held.Created != 2 {
 		t.Errorf("the lock is held since %d: %v", held.Created, err)
 	}
+}
+
+// Each part has about 130 keys, and an answer has room for about 260.
+func TestPagesInAnotherOrderEqualTheSortedRange(t *testing.T) {
+	for _, version := range []int{protocol.V8, protocol.Newest} {
+		c := withLongKeys(t, version)
+		var all []kv.KV
+		err := c.Pages(t.Context(), kv.Range{Interval: longRange}, func(page kv.RangeReply, _ int64) error {
+			all = append(all, page.KVs...)
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, op := range []kv.Range{
+			{SortBy: kv.TargetMod, Descending: true, Limit: 10},
+			{SortBy: kv.TargetValue, Limit: 7, KeysOnly: true},
+			{SortBy: kv.TargetCreate, Limit: 3, MinMod: longKeys - 1, NoCount: true},
+			{SortBy: kv.TargetVersion, Limit: longKeys},
+			{SortBy: kv.TargetMod, Limit: math.MaxInt64},
+		} {
+			op.Interval = longRange
+			want := op.Arrange(slices.DeleteFunc(slices.Clone(all), func(p kv.KV) bool { return op.Excludes(p.Create, p.Mod) }))
+			var got []kv.RangeReply
+			err := c.Pages(t.Context(), op, func(page kv.RangeReply, _ int64) error {
+				got = append(got, page)
+				return nil
+			})
+			if err != nil || len(got) != 1 || !reflect.DeepEqual(got[0].KVs, want.KVs) || got[0].More != want.More || !op.NoCount && got[0].Count != longKeys {
+				t.Errorf("version %d, sorted by %v with the limit %d: %d pages, or wrong pairs: %v", version, op.SortBy, op.Limit, len(got), err)
+			}
+		}
+	}
+}
+
+func TestSortedRangeWithALimitReadsFewPairs(t *testing.T) {
+	c, pairs := withLongKeys(t, protocol.Newest), 0
+	read := pageReader(func(ctx context.Context, op kv.Range, exact, long bool) (kv.RangeReply, int64, error) {
+		reply, revision, err := (&pager{c: c}).readRange(ctx, op, exact, long)
+		pairs += len(reply.KVs)
+		return reply, revision, err
+	})
+	op := kv.Range{Interval: longRange, SortBy: kv.TargetMod, Limit: 2}
+	err := read.pagesOr(t.Context(), op, 0, func(kv.RangeReply, int64) error { return nil }, read.limitedOrSorted)
+	if err != nil || pairs == 0 || pairs > longKeys/10 {
+		t.Errorf("%d of %d pairs were read: %v", pairs, longKeys, err)
+	}
+}
+
+// The values of one part exceed an answer, so that part and those after it are read whole.
+func TestSortedRangeWithALimitBeyondOneAnswer(t *testing.T) {
+	const keys, limit = 12, 8
+	m := newModel(t, protocol.Newest)
+	c := m.client(firstKey, 1<<30)
+	for i := range keys {
+		_, _, err := c.Put(t.Context(), kv.Put{Key: longKey(i), Value: make([]byte, kv.MaxPayload/4)})
+		m.must(err)
+	}
+	op := kv.Range{Interval: longRange, SortBy: kv.TargetMod, Descending: true, Limit: limit}
+	m.must(c.Pages(t.Context(), op, func(page kv.RangeReply, _ int64) error {
+		if len(page.KVs) != limit || !page.More || page.Count != keys || !bytes.Equal(page.KVs[limit-1].Key, longKey(keys-limit)) {
+			t.Errorf("it has %d of %d keys, and more is %t", len(page.KVs), page.Count, page.More)
+		}
+		return nil
+	}))
 }

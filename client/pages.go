@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -95,7 +96,7 @@ func (p *pager) call(ctx context.Context, c *Client, k *conn.Call) (kv.Result, e
 // pages is Pages given the store's revision; if that is 0, the first part reports it.
 func (p *pager) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) error {
 	read := pageReader(p.readRange)
-	return read.pagesOr(ctx, op, at, yield, read.lastOrSorted)
+	return read.pagesOr(ctx, op, at, yield, read.limitedOrSorted)
 }
 
 // pageReader reads one part of a range. With exact, it also returns the store's revision.
@@ -163,39 +164,57 @@ func isCut(op kv.Range, reply kv.RangeReply) bool {
 	return reply.More && (op.Limit <= 0 || int64(len(reply.KVs)) < op.Limit)
 }
 
-// lastOrSorted reads the last keys of a long range from its end, and then only counts the others.
-func (read pageReader) lastOrSorted(ctx context.Context, op kv.Range, revision int64, yield pageSink) error {
-	if !wantsLastKeys(op) {
+// limitedOrSorted is sorted that reads fewer pairs if the range has a limit. It reads the last keys of a range
+// from its end, and then only counts the others.
+func (read pageReader) limitedOrSorted(ctx context.Context, op kv.Range, revision int64, yield pageSink) error {
+	if op.Limit <= 0 || op.CountOnly {
 		return read.sorted(ctx, op, revision, yield)
 	}
-	last := op
-	last.NoCount, last.Limit = true, op.Limit+1
-	count := kv.Range{Interval: op.Interval, Revision: op.Revision, Before: op.Before, CountOnly: true}
-	whole, err := read.arranged(ctx, op, revision, last, count)
-	if err != nil {
-		return err
+	first := op // one more key tells whether there are more
+	first.Limit, first.KeysOnly = min(op.Limit, math.MaxInt64-1)+1, op.KeysOnly && op.SortBy != kv.TargetValue
+	return arrange(ctx, op, revision, yield, func(add pageSink) error {
+		if !wantsLastKeys(op) {
+			return read.firstOfEachPart(ctx, first, revision, add)
+		}
+		first.NoCount = true
+		if err := read.pages(ctx, first, revision, add); err != nil {
+			return err
+		}
+		return read.pages(ctx, kv.Range{Interval: op.Interval, Revision: op.Revision, Before: op.Before, CountOnly: true}, revision, add)
+	})
+}
+
+// firstOfEachPart has the replicas sort each part of a range that does not stream, and yields its pairs up to
+// the limit. The first pairs of the whole are among those, so no others need to cross the network.
+func (read pageReader) firstOfEachPart(ctx context.Context, op kv.Range, revision int64, yield pageSink) error {
+	for {
+		reply, _, err := read(ctx, op, false, true)
+		if err != nil {
+			return err
+		}
+		if isCut(op, reply) {
+			return read.sorted(ctx, op, revision, yield)
+		}
+		if err := yield(reply, revision); err != nil || len(reply.Rest) == 0 {
+			return err
+		}
+		op.Key = bytes.Clone(reply.Rest)
 	}
-	return yield(whole, revision)
 }
 
 // sorted reads a long range in the order of its keys, and sorts it here.
 func (read pageReader) sorted(ctx context.Context, op kv.Range, revision int64, yield func(kv.RangeReply, int64) error) error {
 	all := op
 	all.SortBy, all.Descending, all.Limit, all.KeysOnly = kv.TargetKey, false, 0, op.KeysOnly && op.SortBy != kv.TargetValue
-	whole, err := read.arranged(ctx, op, revision, all)
-	if err != nil {
-		return err
-	}
-	return yield(whole, revision)
+	return arrange(ctx, op, revision, yield, func(add pageSink) error { return read.pages(ctx, all, revision, add) })
 }
 
-// arranged answers op with the pairs and counts of other ranges.
-func (read pageReader) arranged(ctx context.Context, op kv.Range, revision int64, sources ...kv.Range) (kv.RangeReply, error) {
+// arrange yields the answer to op, from the pairs and counts of the pages that gather adds.
+func arrange(ctx context.Context, op kv.Range, revision int64, yield pageSink, gather func(add pageSink) error) error {
 	var pairs []kv.KV
 	var count int64 // of keys, also of those that filters leave out
 	held := memory.NewHold(ctx)
-	defer held.Release() // the caller counts what it keeps
-	add := func(page kv.RangeReply, _ int64) error {
+	err := gather(func(page kv.RangeReply, _ int64) error {
 		count += page.Count
 		gathered := len(pairs) + len(page.KVs)
 		pairs = best(op, append(pairs, page.KVs...))
@@ -203,15 +222,14 @@ func (read pageReader) arranged(ctx context.Context, op kv.Range, revision int64
 			return held.Set(pairsSize(pairs))
 		}
 		return held.Add(pairsSize(page.KVs))
-	}
-	for _, source := range sources {
-		if err := read.pages(ctx, source, revision, add); err != nil {
-			return kv.RangeReply{}, err
-		}
+	})
+	held.Release() // yield counts what it keeps
+	if err != nil {
+		return err
 	}
 	whole := op.Arrange(pairs)
 	whole.Count = count
-	return whole, nil
+	return yield(whole, revision)
 }
 
 // best leaves out pairs that an answer with a limit will not have, once there are twice as
