@@ -146,15 +146,8 @@ func (a *answerItems) encode(item attr.Map) (json.RawMessage, error) {
 	return a.marshal(item)
 }
 
-// encodable is an item, whether or not it is decoded.
-type encodable interface {
-	attr.Map | attr.Checked
-	JSONSize() int
-	AppendJSON([]byte) []byte
-}
-
 // marshal is encode for an item that exists.
-func (a *answerItems) marshal[T encodable](item T) (json.RawMessage, error) {
+func (a *answerItems) marshal[T attr.Item](item T) (json.RawMessage, error) {
 	size := item.JSONSize()
 	if err := a.held.Add(answerCopies * size); err != nil {
 		return nil, err

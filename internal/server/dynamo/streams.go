@@ -3,7 +3,6 @@ package dynamo
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -18,7 +17,7 @@ import (
 // streamOperations are those of the API of Streams, which shares the port.
 var streamOperations = map[string]operation{
 	"DescribeStream":   typed((*call).describeStream),
-	"GetRecords":       typed((*call).getRecords),
+	"GetRecords":       decoded((*call).getRecords),
 	"GetShardIterator": typed((*call).getShardIterator),
 	"ListStreams":      typed((*call).listStreams),
 }
@@ -27,10 +26,6 @@ const (
 	streamsPrefix = "DynamoDBStreams_20120810."
 	// labelSeparator comes between a table's ARN and a stream's label.
 	labelSeparator = "/stream/"
-
-	maxRecords = 1000 // in one answer
-	// recordBytes is the memory of a record's JSON, apart from its keys and images.
-	recordBytes = answerCopies * 512
 )
 
 type streamSpecification struct {
@@ -278,70 +273,4 @@ func (c *call) getShardIterator(ctx context.Context, in *getShardIteratorInput) 
 	}
 	out.ShardIterator, err = s.Iterator(ctx, in.ShardID, start, in.SequenceNumber, in.second())
 	return out, err
-}
-
-type getRecordsInput struct {
-	ShardIterator string
-	Limit         *int64
-}
-
-type getRecordsOutput struct {
-	Records           []streamRecord
-	NextShardIterator string `json:",omitzero"`
-}
-
-type streamRecord struct {
-	Region   string       `json:"awsRegion"`
-	ID       string       `json:"eventID"`
-	Name     string       `json:"eventName"`
-	Source   string       `json:"eventSource"`
-	Version  string       `json:"eventVersion"`
-	Change   recordChange `json:"dynamodb"`
-	Identity identity     `json:"userIdentity,omitzero"`
-}
-
-type recordChange struct {
-	ApproximateCreationDateTime int64
-	Keys, NewImage, OldImage    json.RawMessage `json:",omitzero"`
-	SequenceNumber              string
-	SizeBytes                   int
-	StreamViewType              schema.StreamView
-}
-
-type identity struct {
-	PrincipalID string `json:"PrincipalId"`
-	Type        string
-}
-
-func (c *call) getRecords(ctx context.Context, in *getRecordsInput) (out getRecordsOutput, err error) {
-	var v violations
-	v.required("shardIterator", in.ShardIterator != "")
-	v.number("limit", in.Limit, 1, maxRecords)
-	if err := v.err(); err != nil {
-		return out, err
-	}
-	out.Records = []streamRecord{}
-	items := newAnswerItems(ctx)
-	out.NextShardIterator, err = stream.Read(ctx, c.store, in.ShardIterator, int(*cmp.Or(in.Limit, new(int64(maxRecords)))), func(r stream.Record) error {
-		record, err := c.encodeRecord(items, r)
-		if err == nil {
-			out.Records = append(out.Records, record)
-		}
-		return err
-	})
-	return out, err
-}
-
-func (c *call) encodeRecord(items *answerItems, r stream.Record) (streamRecord, error) {
-	change := recordChange{ApproximateCreationDateTime: r.Time, SequenceNumber: r.Number, SizeBytes: r.Keys.Size() + r.Old.Size() + r.New.Size(), StreamViewType: r.View}
-	var errs [4]error
-	errs[0] = items.held.Add(recordBytes + answerCopies*len(c.signature.Region))
-	change.Keys, errs[1] = items.encode(r.Keys)
-	change.OldImage, errs[2] = items.encode(r.Old)
-	change.NewImage, errs[3] = items.encode(r.New)
-	record := streamRecord{Region: c.signature.Region, ID: r.ID, Name: r.Event, Source: "aws:dynamodb", Version: "1.1", Change: change}
-	if r.Expired {
-		record.Identity = identity{"dynamodb.amazonaws.com", "Service"}
-	}
-	return record, cmp.Or(errs[:]...)
 }

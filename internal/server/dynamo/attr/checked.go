@@ -8,6 +8,24 @@ import (
 	"unicode/utf8"
 )
 
+// Item is a Map or a Checked.
+type Item interface {
+	Size() int
+	JSONSize() int
+	AppendJSON(b []byte) []byte
+	// Key returns an attribute, or nil unless it is a string, number or binary.
+	Key(name string) Value
+}
+
+// Key implements Item.
+func (m Map) Key(name string) Value {
+	switch v := m[name].(type) {
+	case String, Number, Binary:
+		return v
+	}
+	return nil
+}
+
 // Checked is the stored form of an item that has passed Check. Its methods give what those of the decoded Map would,
 // in a fraction of the time, because they build no maps and copy no values.
 type Checked struct {

@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
-	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -155,17 +154,4 @@ func ChangeBytes(c kv.LoggedChange) int {
 		bytes += pairBytes + len(c.Writer.User)
 	}
 	return bytes
-}
-
-// Images returns an item before and after a change, and adds their memory to held. A row that is no item counts as none.
-func (s *Store) Images(t *Table, held *memory.Hold, e kv.Event) (before, after attr.Map, err error) {
-	if e.Prev != nil {
-		if before, err = s.decodeOrSkip(t, held, *e.Prev); err != nil {
-			return nil, nil, err
-		}
-	}
-	if !e.Deleted {
-		after, err = s.decodeOrSkip(t, held, e.KV)
-	}
-	return before, after, err
 }

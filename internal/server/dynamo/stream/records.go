@@ -99,7 +99,7 @@ type Record struct {
 	Time       int64  // seconds since 1970
 	View       schema.StreamView
 	Keys       attr.Map
-	Old, New   attr.Map // nil if there is no such item, or the view does not show it
+	Old, New   attr.Item // nil if there is no such item, or the view does not show it
 	// Expired says that the change has removed an item because its TTL had passed.
 	Expired bool
 }
@@ -169,7 +169,7 @@ func (s *Stream) yieldRecords(ctx context.Context, tables *store.Store, x span, 
 	for i, c := range p.changes {
 		held.Release()
 		before, after, err := tables.Images(s.table, &held, c.Event)
-		if err == nil && differ(before, after) {
+		if err == nil && !before.Equal(after) {
 			err = yield(s.record(x, c, before, after))
 		}
 		if i > 0 && apierr.LacksMemory(err) {
@@ -182,43 +182,30 @@ func (s *Stream) yieldRecords(ctx context.Context, tables *store.Store, x span, 
 	return p.end, nil
 }
 
-func differ(before, after attr.Map) bool {
-	if before == nil || after == nil {
-		return (before == nil) != (after == nil)
-	}
-	return !attr.Equal(before, after)
-}
-
 // expired reports whether a gateway has removed an item for its TTL. A delete from before the upgrade to protocol
 // version 9 does not say so, and counts if the item had expired by the present schema.
-func (s *Stream) expired(c kv.LoggedChange, item attr.Map) bool {
+func (s *Stream) expired(c kv.LoggedChange, item attr.Item) bool {
 	if c.Writer != nil && c.Writer.Client != (kv.WriterKey{}) {
 		return c.Writer.Cause == kv.CauseTTL
 	}
-	return s.Schema.HasExpired(item, time.Unix(c.Second+1, 0))
+	return s.Schema.HasExpired(attr.Map{s.Schema.TTL: item.Key(s.Schema.TTL)}, time.Unix(c.Second+1, 0))
 }
 
-func (s *Stream) record(x span, c kv.LoggedChange, before, after attr.Map) Record {
-	r := Record{Number: sequence{positionOf(c), x.generation}.String(), Event: "MODIFY", Time: c.Second, View: s.View, Keys: attr.Map{}}
+func (s *Stream) record(x span, c kv.LoggedChange, before, after store.Image) Record {
+	r := Record{Number: sequence{positionOf(c), x.generation}.String(), Event: "MODIFY", Time: c.Second, View: s.View, Keys: after.Key}
 	sum := sha256.Sum256([]byte(s.ID + x.place.String() + " " + r.Number))
 	r.ID = hex.EncodeToString(sum[:16])
-	item := after
 	switch {
-	case before == nil:
+	case before.Item == nil:
 		r.Event = "INSERT"
-	case after == nil:
-		item = before
-		r.Event = "REMOVE"
-		r.Expired = s.expired(c, before)
-	}
-	for _, a := range s.Schema.Key.Attributes() {
-		r.Keys[a.Name] = item[a.Name]
+	case after.Item == nil:
+		r.Event, r.Keys, r.Expired = "REMOVE", before.Key, s.expired(c, before.Item)
 	}
 	if s.View == schema.OldImage || s.View == schema.BothImages {
-		r.Old = before
+		r.Old = before.Item
 	}
 	if s.View == schema.NewImage || s.View == schema.BothImages {
-		r.New = after
+		r.New = after.Item
 	}
 	return r
 }
