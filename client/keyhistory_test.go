@@ -112,6 +112,9 @@ func TestReceiptCannotHideAKeyBehindATime(t *testing.T) {
 	if _, err := c.PagesVerified(ctx, op, withReceipt, ignore); !errors.Is(err, errReceiptReveals) {
 		t.Errorf("the read gives %v", err)
 	}
+	if _, _, err := c.ReadVerified(ctx, kv.Machine{}, op.Encode(), withReceipt); !errors.Is(err, errReceiptReveals) {
+		t.Errorf("as an encoded operation, it gives %v", err)
+	}
 	r := c.newVerifiedRead(kv.Machine{}, withReceipt)
 	r.paged = true
 	g.must(pageReader(r.page).pages(ctx, op, 0, ignore))

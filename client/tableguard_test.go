@@ -79,4 +79,10 @@ func TestOnlyHarmlessWritesGoOnWhileTheSchemaCannotBeRead(t *testing.T) {
 	if _, err := table.Execute(t.Context(), item); !errors.Is(err, ErrDynamoDBTable) {
 		t.Errorf("after the outage, a put returns %v", err)
 	}
+	c, write := m.client(firstKey, unlimited), kv.Txn{Then: []kv.Op{item}}
+	table, err = c.Table(t.Context(), "t")
+	m.must(err)
+	if _, err := c.Transact(t.Context(), c.Keyspace("other").Part(write), table.Part(write)); !errors.Is(err, ErrDynamoDBTable) {
+		t.Errorf("a transaction across keyspaces returns %v", err)
+	}
 }

@@ -76,11 +76,22 @@ func TestSubscriptionNeedsAReadOfChanges(t *testing.T) {
 		"a truncated one":   {read[:len(read)-1], kv.CodeMalformed},
 		"a range":           {kv.Range{Interval: interval("a", "")}.Encode(), kv.CodeMalformed},
 		"an empty key":      {kv.Put{}.Encode(), kv.CodeEmptyKey},
+		"their writers":     {kv.Changes{From: kv.Position{Revision: 1}, Writers: true}.Encode(), kv.CodeMalformed},
 	} {
 		call := machine.Call{Protocol: protocol.Newest, Op: x.op}
 		grant, raw, ok := kv.Machine{}.ChangeSource().Authorize(rows, call, []changes.Span{changes.SpanOf([]byte("a"), nil)}, false)
 		if r, err := kv.DecodeResult(raw); err != nil || r.Code != x.want || ok != (x.want == kv.CodeOK) || ok != (len(grant.Spans) > 0) {
 			t.Errorf("%s: got %v, %v, and a grant of %v", name, r.Code, err, grant.Spans)
+		}
+	}
+}
+
+func TestOnlyReadsAreProven(t *testing.T) {
+	read := kv.Range{Interval: interval("a", "")}.Encode()
+	for name, op := range map[string][]byte{"a truncated range": read[:len(read)-1], "a put": kv.Put{Key: []byte("a")}.Encode()} {
+		raw, ok := kv.Machine{}.MayProve(newestRows{&memRows{}}, machine.Call{Protocol: protocol.Newest, Op: op})
+		if r, err := kv.DecodeResult(raw); ok || err != nil || r.Code != kv.CodeMalformed {
+			t.Errorf("%s: got %t, %v, %v", name, ok, r.Code, err)
 		}
 	}
 }

@@ -233,6 +233,8 @@ func TestRegisteredKeyIsBlockedAndAdmittedWithoutItsFile(t *testing.T) {
 	d.expect("", "client add "+key+" --read-only", exitFailed, "add --keyspaces none to keep that")
 	d.expect("", "client add "+key+" --keyspaces default", exitFailed, "would gain the default rights write")
 	d.expect("", "get k --dir $W/batch", exitFailed, "may not use keyspace")
+	d.output("", "client add "+key+" --grant default=read --grant other=write")
+	d.expect("", "put k v --dir $W/batch", exitFailed, `is read-only in keyspace "default"`)
 	d.output("", "client add "+key+" --rights write,proofs --keyspaces *")
 	d.output("", "put k v --dir $W/batch")
 	d.output("", "client revoke batch")
