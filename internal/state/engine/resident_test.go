@@ -134,3 +134,15 @@ func TestResidentRowsOfManyKeyspacesStayWithinTheBudget(t *testing.T) {
 		t.Errorf("they take up to %d KiB, and two generations may have %d", most>>10, budget>>10)
 	}
 }
+
+func TestResidentRowThatGrowsCountsTowardsTheBudget(t *testing.T) {
+	caches, key := newRowCaches(1<<20), rowOf(1, 1)
+	tail, _ := tailOf(key)
+	caches.addResident(key, residentRow{tail: tail}, nil, nil)
+	for _, size := range []int{0, 400} {
+		caches.wroteResident(Set, key, make([]byte, size))
+		if held := caches.residentsOf(key).size(); held < size || caches.size != held {
+			t.Errorf("with a value of %d bytes, the keyspace holds %d, of which %d are counted", size, held, caches.size)
+		}
+	}
+}
