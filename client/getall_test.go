@@ -88,6 +88,32 @@ func TestGetAllStartsAgainAfterAnUndoneUpgrade(t *testing.T) {
 	m.expectAll(table, keys)
 }
 
+// The table still exists, so each attempt finds only that the shard is missing.
+func TestGetAllStartsAgainOnlyOnceForAMissingShard(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	table := m.create(byFirstPart)
+	keys, reads := bytesOf(m.fill(table, 20, 1)), 0
+	delete(m.keyspaces, table.Keyspaces()[1])
+	admit := func(ofRead [][]byte, read func() []kv.KV) error {
+		if table.ShardOf(ofRead[0]) == 1 {
+			if reads++; reads > 2 {
+				return errors.New("the shard is read again and again")
+			}
+		}
+		read()
+		return nil
+	}
+	for i, got := range table.GetAll(t.Context(), keys, GetOptions{Admit: admit}) {
+		isMissing := table.ShardOf(keys[i]) == 1
+		if errors.Is(got.Err, kv.CodeNoShard) != isMissing || (got.KV.Key == nil) != isMissing {
+			t.Errorf("%s of shard %d gives %+v", keys[i], table.ShardOf(keys[i]), got)
+		}
+	}
+	if reads != 2 {
+		t.Errorf("the missing shard was read %d times", reads)
+	}
+}
+
 func TestGetAllReadsValuesThatExceedOneReply(t *testing.T) {
 	m := newModel(t, protocol.Newest)
 	table := m.create(TableOptions{TableLayout: TableLayout{Shards: 1}})
