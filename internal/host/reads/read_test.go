@@ -94,3 +94,22 @@ func TestBorrowTakesOfTheBudgetWhatGetDoes(t *testing.T) {
 		}
 	}
 }
+
+// Without the mark, a client would take the answer's slot for one that has passed the read barrier [I8].
+func TestOnlyAnswersToEarlyReadsAreMarked(t *testing.T) {
+	l := serve(exectest.New(t, &toll{}))
+	l.Ask(l.Request(0, 1, "1"))
+	for _, client := range []auth.PublicKey{l.Client.Public(), {1}} { // the second key is refused
+		for _, early := range []bool{false, true} {
+			d := pbft.Reading{Client: client, Read: &message.Read{Keyspace: left, Ops: [][]byte{[]byte("1")}, Early: early}}
+			plain, _ := l.Read(&pbft.DueRead{Reading: d}, 0)
+			indexed := l.BeginIndexed(d, message.ReadPoint{}, 0)
+			indexed.Run()
+			indexed.Finish()
+			if plain.IsEarly() != early || indexed.Answer.IsEarly() != early {
+				t.Errorf("early is %t for the read, %t for its plain answer, and %t for its indexed one",
+					early, plain.IsEarly(), indexed.Answer.IsEarly())
+			}
+		}
+	}
+}
