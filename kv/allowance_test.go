@@ -360,3 +360,35 @@ func TestKeysBesideAnEndedLeaseCountAsLoaded(t *testing.T) {
 		t.Errorf("%d keys are left, want %d", left, keys/2)
 	}
 }
+
+func TestVersion8ReturnsAFarValueThatFitsAfterManyThatDoNot(t *testing.T) {
+	large, far := kv.Range{Interval: kv.Key(numbered(0))}, kv.Range{Interval: kv.Key(numbered(1))}
+	for version, want := range map[int]int{protocol.V8: 1, protocol.Newest: 0} {
+		v := &versioned{protocol: version}
+		v.do(t, kv.Put{Key: large.Key, Value: make([]byte, kv.MaxPayload*2/5)})
+		v.do(t, kv.Put{Key: far.Key, Value: make([]byte, 1000)})
+		replies := v.do(t, kv.Txn{Then: append(slices.Repeat([]kv.Op{large}, 10), far)}).Reply.(kv.TxnReply).Replies
+		if got := replies[10].(kv.RangeReply); len(got.KVs) != want || got.More != (want == 0) {
+			t.Errorf("version %d returns %d keys, and more is %t", version, len(got.KVs), got.More)
+		}
+	}
+}
+
+// The part ends before the first key of the ended lease.
+func TestEndedLeaseShortensNoPartOfVersion8(t *testing.T) {
+	for version, shorter := range map[int]bool{protocol.V8: false, protocol.Newest: true} {
+		k := newCounting(t, 0)
+		k.protocol = version
+		k.do(t, kv.Grant{ID: 1, TTL: 100})
+		k.do(t, kv.Grant{ID: 2, TTL: 100})
+		for i := range 630 {
+			k.do(t, kv.Put{Key: wideKey(i), Lease: int64(1 + i/315)})
+		}
+		part := kv.Range{Interval: everything, CountOnly: true, Part: true}
+		before := k.do(t, part).Reply.(kv.RangeReply).Count
+		k.do(t, kv.Revoke{ID: 2})
+		if after := k.do(t, part).Reply.(kv.RangeReply).Count; (after != before) != shorter {
+			t.Errorf("version %d: a part has %d keys before the end of the lease, and %d after it", version, before, after)
+		}
+	}
+}
