@@ -14,10 +14,11 @@ type Image struct {
 	Item attr.Item
 	Key  attr.Map
 
-	stored []byte // as attr.Encode writes the item
+	stored []byte
 }
 
-// Equal reports whether both are the same item, or both none.
+// Equal reports whether both are the same item, or both none. Gateways store equal items as equal bytes, so
+// it may only miss that a row which was written with --raw has the same item in another form of CBOR.
 func (i Image) Equal(other Image) bool { return bytes.Equal(i.stored, other.stored) }
 
 // Images returns an item before and after a change, and adds their memory to held. A row that is no item counts as none.
