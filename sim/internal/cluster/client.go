@@ -165,7 +165,7 @@ func (c *client) step() {
 	}
 	c.core.Clock(c.ticks(), &c.effects)
 	for _, done := range c.effects.Done {
-		c.complete(done)
+		c.complete(done, cfg.Group)
 	}
 	c.core.Flush(&c.effects)
 	c.shareSignatures()
@@ -240,7 +240,8 @@ func (c *client) onMessage(from *node, m *message.Message) {
 	}
 }
 
-func (c *client) complete(done session.Completion) {
+// complete takes the group whose replies the client has counted. It may have turned to another since.
+func (c *client) complete(done session.Completion, group uint64) {
 	w, k, o := c.w, c.space, c.open[done.Token]
 	if c.path.Answered(); done.Token == watchToken {
 		w.require(done.Version <= k.revision(), "I8: a watch of %s reports a revision that does not exist", k.name)
@@ -267,7 +268,7 @@ func (c *client) complete(done session.Completion) {
 		w.require(slices.Contains(o.possible, string(done.Result)) || isScanTicket(done.Result), "I8: a read of %s is not linearizable", k.name)
 	case o.besideMachine:
 		w.Coverage["reads of events ordered"]++
-	case w.truth.ledger(c.core.Config().Group).acceptEarly(c, o, done.Seq):
+	case w.truth.ledger(group).acceptEarly(c, o, done.Seq):
 	case c != w.admin && !w.truth.commits.answered(c, o):
 		w.require(o.executed != nil && bytes.Equal(o.executed, done.Result), "I8: a client of %s accepted a false result", k.name)
 	}
