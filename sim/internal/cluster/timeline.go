@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/wire"
 	"github.com/tagma-db/tagma/internal/pbft/message"
+	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -86,9 +87,22 @@ func (t *timeline) find(group uint64, slot message.Seq) int {
 func (t *timeline) revision(state int) uint64 { return kv.Machine{}.Version(t.states[state].rows) }
 
 func (t *timeline) read(state int, o *operation) []byte {
-	rows := t.states[state].rows
-	result, _, _ := kv.Machine{}.Read(rows, machine.Call{Keyspace: t.k.name, Principal: o.by, Op: o.bytes, Protocol: rows.version})
+	reference := t.states[state].rows
+	var rows machine.Rows = reference
+	op, _ := kv.DecodeOp(o.bytes)
+	if part, ok := op.(kv.Range); ok && part.Part && part.Descending {
+		rows = emptyScope{reference}
+	}
+	result, _, _ := kv.Machine{}.Read(rows, machine.Call{Keyspace: t.k.name, Principal: o.by, Op: o.bytes, Protocol: reference.version})
 	return result
+}
+
+// emptyScope makes a read an indexed one that knows nothing. A descending Part needs that, because a plain
+// read pays for each value from the allowance of an operation, and so ends it after about 1,600 keys.
+type emptyScope struct{ referenceRows }
+
+func (emptyScope) ReadScope() *readindex.Scope {
+	return &readindex.Scope{Spent: func() bool { return false }}
 }
 
 // outlineDigest returns the digest that a client computes for a page with row digests, or zero for any other
