@@ -145,14 +145,17 @@ func (c *call) readBatch(ctx context.Context, in *batchGetInput, gets []*batchGe
 	text := 0
 	// If one table needs a quorum, stale reads of the others would not bring the answer sooner.
 	consistent := slices.ContainsFunc(gets, func(g *batchGet) bool { return in.RequestItems[g.given].ConsistentRead })
-	err := c.store.GetEach(ctx, refs, consistent, func(i int, item attr.Map) (bool, error) {
-		g, itemSize := gets[i], item.Size()
-		if size+itemSize > maxBatchAnswer || text >= maxBatchText {
-			return false, nil
-		}
-		raw, err := items.encode(g.projection.Of(item))
-		if err != nil {
+	err := c.store.GetEach(ctx, refs, consistent, func(i int, row store.Row) (bool, error) {
+		g := gets[i]
+		item, itemSize, err := g.selectFrom(row)
+		if err != nil || size+itemSize > maxBatchAnswer || text >= maxBatchText {
 			return false, err
+		}
+		var raw json.RawMessage
+		if item != nil {
+			if raw, err = items.marshal(item); err != nil {
+				return false, err
+			}
 		}
 		g.done = true
 		size += itemSize
@@ -165,6 +168,20 @@ func (c *call) readBatch(ctx context.Context, in *batchGetInput, gets []*batchGe
 	})
 	out.ConsumedCapacity = m.tables
 	return out, err
+}
+
+// selectFrom returns what the answer has of a row's item, or nil if there is none, and the size of the whole item.
+func (g *batchGet) selectFrom(row store.Row) (_ attr.Item, size int, _ error) {
+	if g.projection == nil {
+		if checked, ok := row.Check(); ok {
+			return checked, checked.Size(), nil
+		}
+	}
+	item, err := row.Decode()
+	if item == nil {
+		return nil, 0, err
+	}
+	return g.projection.Of(item), item.Size(), nil
 }
 
 // unprocessed returns the request for the reads that are not done.

@@ -40,9 +40,21 @@ func (s *Store) Get(ctx context.Context, r Ref, consistent bool) (attr.Map, erro
 	return decode(new(memory.NewHold(ctx)), pair)
 }
 
-// GetEach reads items together, and yields them in order until yield returns false. A missing one is nil.
+// Row is an item as it is stored, or that there is none. It is valid until the yield that got it returns.
+type Row struct {
+	pair kv.KV
+	held *memory.Hold
+}
+
+// Check returns the item without decoding it. It reports false if there is none, or if it needs Decode.
+func (r Row) Check() (attr.Checked, bool) { return attr.Check(r.pair.Value) }
+
+// Decode returns the item, or nil if there is none.
+func (r Row) Decode() (attr.Map, error) { return decode(r.held, r.pair) }
+
+// GetEach reads rows together, and yields them in order until yield returns false.
 // It leaves out those that lack a quorum or memory, and fails for that only if it has yielded none.
-func (s *Store) GetEach(ctx context.Context, refs []Ref, consistent bool, yield func(i int, item attr.Map) (more bool, err error)) error {
+func (s *Store) GetEach(ctx context.Context, refs []Ref, consistent bool, yield func(i int, row Row) (more bool, err error)) error {
 	held := memory.NewHold(ctx)
 	defer held.Release()
 	var postponed error
@@ -52,11 +64,7 @@ func (s *Store) GetEach(ctx context.Context, refs []Ref, consistent bool, yield 
 			return false, r.err
 		}
 		held.Release()
-		item, err := decode(&held, r.pair)
-		if err != nil {
-			return false, err
-		}
-		return yield(i, item)
+		return yield(i, Row{r.pair, &held})
 	}
 	_, err := fetchEach(ctx, refs, s.maxAge(consistent), func(i int, r fetched) (bool, error) {
 		more, err := take(i, r)
