@@ -49,9 +49,8 @@ func (m *requestMeter) Reserve(bytes int) error {
 
 // Enter implements store.ReadQueue.
 func (m *requestMeter) Enter(ctx context.Context, size func() int) (granted int, leave func(), _ error) {
-	taken, all := m.reads.take(ctx, func() int { return (size() + itemToken - 1) / itemToken })
-	if !all {
-		m.reads.giveBack(taken)
+	taken, ok := m.reads.take(ctx, func() int { return (size() + itemToken - 1) / itemToken })
+	if !ok {
 		m.call.conn.table.refuse(memoryLimit)
 		return 0, nil, apierr.ErrNoMemory
 	}

@@ -258,8 +258,9 @@ func TestReadsOfATransactionAreReservedFirst(t *testing.T) {
 			}
 			return q.run(ctx, 2, func() error { return nil })
 		}))
-		if call.size() != 0 || len(q.narrow.tokens)+len(q.wide.tokens) != 0 {
-			t.Errorf("%d bytes and %d replies stay reserved", call.size(), len(q.narrow.tokens)+len(q.wide.tokens))
+		free := q.narrow.tokens.TryAcquire(int64(q.narrow.size)) && q.wide.tokens.TryAcquire(int64(q.wide.size))
+		if call.size() != 0 || !free {
+			t.Errorf("%d bytes stay reserved; all replies are free: %t", call.size(), free)
 		}
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"math"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -30,7 +32,7 @@ func (q *readQuota) run(ctx context.Context, replies int, read func() error) err
 	if replies <= narrowReplies {
 		return q.narrow.run(ctx, replies, read)
 	}
-	return q.wide.run(ctx, min(replies, cap(q.narrow.tokens)+cap(q.wide.tokens)), read)
+	return q.wide.run(ctx, min(replies, q.narrow.size+q.wide.size), read)
 }
 
 // runWhole is run for a call whose replies must have room even if they exceed the quota. It is refused if the budget lacks that.
@@ -45,23 +47,25 @@ func (q *readQuota) runPart(ctx context.Context, read func() error) error {
 
 // replyPool is a weighted semaphore at which IP addresses take turns.
 type replyPool struct {
-	turn   *fairQueue    // one at a time, because calls that each took some of their tokens would block each other
-	tokens chan struct{} // holds those that are taken; in a readQuota, each is a reply of kv.MaxPayload bytes
+	turn   *fairQueue          // chooses the one call that waits for tokens
+	tokens *semaphore.Weighted // in a readQuota, each is a reply of kv.MaxPayload bytes
+	size   int
 }
 
 func newReplyPool(bytes int64) replyPool { return newPool(bytes, kv.MaxPayload) }
 
 func newPool(bytes, tokenBytes int64) replyPool {
 	const waiting = math.MaxInt // the connection limit bounds them
-	return replyPool{newFairQueue(1, waiting), make(chan struct{}, min(max(bytes/tokenBytes, 1), 1<<20))}
+	size := min(max(bytes/tokenBytes, 1), 1<<20)
+	return replyPool{newFairQueue(1, waiting), semaphore.NewWeighted(size), int(size)}
 }
 
 func (p replyPool) run(ctx context.Context, replies int, read func() error) error {
-	taken, all := p.take(ctx, func() int { return replies })
-	defer p.giveBack(taken)
-	if !all {
+	taken, ok := p.take(ctx, func() int { return replies })
+	if !ok {
 		return connectionOf(ctx).refuse()
 	}
+	defer p.giveBack(taken)
 	held := memory.NewHold(ctx)
 	defer held.Release()
 	if err := held.Set(replies * kv.MaxPayload); err != nil {
@@ -71,7 +75,7 @@ func (p replyPool) run(ctx context.Context, replies int, read func() error) erro
 }
 
 // take waits for some tokens, or for the whole pool if that has fewer. It asks how many once the caller is next.
-func (p replyPool) take(ctx context.Context, wanted func() int) (taken int, all bool) {
+func (p replyPool) take(ctx context.Context, wanted func() int) (taken int, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	leave, err := p.turn.enter(ctx, hostOf(ctx), "")
@@ -79,18 +83,11 @@ func (p replyPool) take(ctx context.Context, wanted func() int) (taken int, all 
 		return 0, false
 	}
 	defer leave()
-	for tokens := min(wanted(), cap(p.tokens)); taken < tokens; taken++ {
-		select {
-		case p.tokens <- struct{}{}:
-		case <-ctx.Done():
-			return taken, false
-		}
+	tokens := min(wanted(), p.size)
+	if tokens > 0 && p.tokens.Acquire(ctx, int64(tokens)) != nil {
+		return 0, false
 	}
-	return taken, true
+	return tokens, true
 }
 
-func (p replyPool) giveBack(tokens int) {
-	for range tokens {
-		<-p.tokens
-	}
-}
+func (p replyPool) giveBack(tokens int) { p.tokens.Release(int64(tokens)) }
