@@ -53,9 +53,9 @@ func (l Limits) ReplayEvents() int {
 	return min(l.rows()/(keyRows+versionRows+6), maxCount)
 }
 
-func (s *store) isLongReplay(op Op) bool {
+func (l Limits) isLongReplay(op Op) bool {
 	replay, ok := withoutTable(bare(op)).(Replay)
-	return ok && len(replay.Events) > LimitsAt(s.protocol, s.limits).ReplayEvents()
+	return ok && len(replay.Events) > l.ReplayEvents()
 }
 
 // hasAllowance is false for an indexed read, which a worker runs beside the loop if it is long.
@@ -83,9 +83,9 @@ func (s *store) exhausted() bool { return s.left < 0 && s.hasAllowance() }
 
 // passingRows is what a version row counts for in a scan. While the keys of an ended lease are being deleted,
 // the scan reads every version with a lease, to learn which one that is.
-func (s *store) passingRows(key []byte, kind uint8, pending pendingDeletes) int {
-	rows := 1 + len(key)/64 + len(pending)/8
-	if isLeased(kind) && slices.ContainsFunc(pending, (*pendingDelete).endsLease) && s.hasAllowance() {
+func (list pendingDeletes) passingRows(key []byte, kind uint8, hasAllowance bool) int {
+	rows := 1 + len(key)/64 + len(list)/8
+	if hasAllowance && isLeased(kind) && slices.ContainsFunc(list, (*pendingDelete).endsLease) {
 		rows += loadedRows
 	}
 	return rows
@@ -106,8 +106,8 @@ func (s *store) loading(values bool, yield func(row) bool) func(row) bool {
 
 // discardsTooMuch reports whether the reads of a transaction have loaded so many far values which then did not
 // fit its answer that it leaves out all further ones. The allowance cannot stop a branch that has begun to write.
-func (s *store) discardsTooMuch() bool {
-	return s.discarded > MaxPayload && !s.whole && s.hasAllowance()
+func (p *picker) discardsTooMuch() bool {
+	return p.store.discarded > MaxPayload && !p.store.whole && p.store.hasAllowance()
 }
 
 // txnRows is how many rows a transaction may pass, besides looking up its keys. It may be negative.

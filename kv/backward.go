@@ -48,7 +48,7 @@ func (b *backwardScan) step(key []byte) bool {
 		}
 		b.current, b.versions = row{stem: append(b.current.stem[:0], stem...)}, 0
 	}
-	s.left -= s.passingRows(key, kind, b.pending)
+	s.left -= b.pending.passingRows(key, kind, s.hasAllowance())
 	if s.left < 0 {
 		s.rest = keyOf(stem)
 		return false

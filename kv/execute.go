@@ -177,7 +177,7 @@ func (s *store) runAllowed(op Op) (Reply, Code) {
 	if !protocol.Has(s.protocol, protocol.Sweeps) && contains(op, isSweep) {
 		return nil, CodeMalformed
 	}
-	if s.isLongReplay(op) { // before rights and locks are looked up for each event
+	if LimitsAt(s.protocol, s.limits).isLongReplay(op) { // before rights and locks are looked up for each event
 		return nil, CodeTooManyRows
 	}
 	if s.permanent && erases(op) {

@@ -162,7 +162,7 @@ func (p *picker) fetch() {
 			if scope := p.store.scope; scope != nil && scope.Spent() {
 				return
 			}
-			if missing = p.store.discardsTooMuch(); !missing {
+			if missing = p.discardsTooMuch(); !missing {
 				one.Value = bytes.Clone(p.store.far(one.far))
 			}
 		}

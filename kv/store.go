@@ -230,7 +230,7 @@ func (s *store) visitStored(i Interval, revision int64, pending pendingDeletes, 
 		s.scan(from, hi, func(key []byte, value func() []byte) bool {
 			stem, mod, sub, kind := splitVersion(key)
 			old := bytes.Equal(stem, decided)
-			if s.left -= s.passingRows(key, kind, pending); s.left < 0 {
+			if s.left -= pending.passingRows(key, kind, s.hasAllowance()); s.left < 0 {
 				if s.rest = keyOf(stem); old {
 					s.rest = append(s.rest, 0)
 				}

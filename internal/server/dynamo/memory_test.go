@@ -98,7 +98,7 @@ func TestEveryReadReservesItsRowsAndItems(t *testing.T) {
 	g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": "a0"}, "colour": {"S": "red"}, "v": {"L": [%s{"M": {}}]}}}`, strings.Repeat(`{"M": {"a": {"S": "b"}}},`, 4000))
 	for name, body := range map[string]string{
 		"GetItem":            `{` + key + `}`,
-		"BatchGetItem":       `{"RequestItems": {"items": ` + keysOf("a", 1) + `}}`,
+		"BatchGetItem":       `{"RequestItems": {"items": {"Keys": [{"id": {"S": "a0"}}], "ProjectionExpression": "v"}}}`,
 		"Scan":               `{"TableName": "items"` + filter + `}`,
 		"Query":              `{"TableName": "items"` + redItems + filter + `}`,
 		"UpdateItem":         `{` + key + `, "UpdateExpression": "SET w = colour"}`,
@@ -117,13 +117,14 @@ func TestEveryReadReservesItsRowsAndItems(t *testing.T) {
 			t.Errorf("%s has waited for %d bytes, reserved %d, and got %.200s", name, b.largest, b.peak, a.Raw)
 		}
 	}
-	// Without a filter, a page decodes no items. It still needs the memory for its rows and for its answer.
+	// Without a filter or a projection, these decode no items. They still need the memory for their rows and answers.
 	for name, body := range map[string]string{
-		"Scan":  `{"TableName": "items"}`,
-		"Query": `{"TableName": "items"` + redItems + `}`,
+		"BatchGetItem": `{"RequestItems": {"items": ` + keysOf("a", 1) + `}}`,
+		"Scan":         `{"TableName": "items"}`,
+		"Query":        `{"TableName": "items"` + redItems + `}`,
 	} {
 		b := &budget{limit: decoded / 2}
-		if a := g.within(b, name, body); a.Count != 1 || b.peak < stored+2*len(a.Raw) {
+		if a := g.within(b, name, body); len(a.Raw) < stored || b.peak < stored+2*len(a.Raw) {
 			t.Errorf("%s without a filter has reserved %d bytes, and got %.200s", name, b.peak, a.Raw)
 		}
 		if a := g.within(&budget{limit: 2 * stored}, name, body); a.Code != "ThrottlingException" {

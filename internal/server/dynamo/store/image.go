@@ -23,28 +23,35 @@ func (i Image) Equal(other Image) bool { return bytes.Equal(i.stored, other.stor
 
 // Images returns an item before and after a change, and adds their memory to held. A row that is no item counts as none.
 func (s *Store) Images(t *Table, held *memory.Hold, e kv.Event) (before, after Image, err error) {
+	r := imageReader{store: s, table: t, held: held}
 	if e.Prev != nil {
-		if before, err = s.image(t, held, *e.Prev); err != nil {
+		if before, err = r.read(*e.Prev); err != nil {
 			return before, after, err
 		}
 	}
 	if !e.Deleted {
-		after, err = s.image(t, held, e.KV)
+		after, err = r.read(e.KV)
 	}
 	return before, after, err
 }
 
-// image decodes only a row that no gateway has written.
-func (s *Store) image(t *Table, held *memory.Hold, pair kv.KV) (Image, error) {
-	view := schema.View{Table: t.Schema}
+type imageReader struct {
+	store *Store
+	table *Table
+	held  *memory.Hold
+}
+
+// read decodes only a row that no gateway has written.
+func (r imageReader) read(pair kv.KV) (Image, error) {
+	view := schema.View{Table: r.table.Schema}
 	if checked, ok := attr.Check(pair.Value); ok {
 		if key := (attr.Map{}); view.ReadKey(key, checked, pair.Key) {
-			return Image{Item: checked, Key: key, stored: pair.Value}, held.Add(key.Size())
+			return Image{Item: checked, Key: key, stored: pair.Value}, r.held.Add(key.Size())
 		}
 	}
-	item, err := s.decodeOrSkip(t, held, pair)
+	item, err := r.store.decodeOrSkip(r.table, r.held, pair)
 	if item == nil {
 		return Image{}, err
 	}
-	return Image{Item: item, Key: view.KeyOf(item), stored: attr.Encode(item)}, held.Add(len(pair.Value))
+	return Image{Item: item, Key: view.KeyOf(item), stored: attr.Encode(item)}, r.held.Add(len(pair.Value))
 }
