@@ -99,26 +99,5 @@ func encode[T any](answer T) []byte {
 	return b.Bytes()
 }
 
-// joinInto adds a list of JSON values to an encoded object, as its first field. Package json would parse each again.
-func joinInto[T ~[]byte](field string, values []T, object []byte) []byte {
-	size := len(`"":[],`) + len(field) + len(object)
-	for _, value := range values {
-		size += len(value) + len(`,`)
-	}
-	b := append(make([]byte, 0, size), `{"`+field+`":[`...)
-	for i, value := range values {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = append(b, value...)
-	}
-	b = append(b, ']')
-	others := object[len(`{`):]
-	if others[0] != '}' {
-		b = append(b, ',')
-	}
-	return append(b, others...)
-}
-
 // empty is a request or an answer without fields.
 type empty struct{}

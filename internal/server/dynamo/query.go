@@ -57,11 +57,25 @@ func (out *rangeOutput) add[T attr.Item](answer *answerItems, item T) error {
 	return nil
 }
 
+// encode joins the items itself, because package json would parse each of them again.
 func (out *rangeOutput) encode() []byte {
+	others := encode(out)
 	if out.items == nil {
-		return encode(out)
+		return others
 	}
-	return joinInto("Items", out.items, encode(out))
+	const before, after = `{"Items":[`, `],`
+	size := len(before) + len(after) + len(others)
+	for _, item := range out.items {
+		size += len(item) + len(`,`)
+	}
+	b := append(make([]byte, 0, size), before...)
+	for i, item := range out.items {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = append(b, item...)
+	}
+	return append(append(b, after...), others[len(`{`):]...)
 }
 
 // rangeRead is a query or a scan that has passed all checks that need no schema.

@@ -3,18 +3,17 @@ package dynamo
 import (
 	"cmp"
 	"context"
-	"encoding/json/jsontext"
-	"slices"
-	"strconv"
+	"encoding/json"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/stream"
 )
 
 const (
 	maxRecords = 1000 // in one answer
-	// recordBytes bounds a record's JSON, apart from its region, keys and images.
-	recordBytes = 512
+	// recordBytes is the memory of a record's JSON, apart from its keys and images.
+	recordBytes = answerCopies * 512
 )
 
 type getRecordsInput struct {
@@ -22,64 +21,70 @@ type getRecordsInput struct {
 	Limit         *int64
 }
 
-// getRecords writes its own JSON, because package json would parse each image again.
-func (c *call) getRecords(ctx context.Context, in *getRecordsInput) ([]byte, error) {
+type getRecordsOutput struct {
+	Records           []streamRecord
+	NextShardIterator string `json:",omitzero"`
+}
+
+type streamRecord struct {
+	Region   string       `json:"awsRegion"`
+	ID       string       `json:"eventID"`
+	Name     string       `json:"eventName"`
+	Source   string       `json:"eventSource"`
+	Version  string       `json:"eventVersion"`
+	Change   recordChange `json:"dynamodb"`
+	Identity identity     `json:"userIdentity,omitzero"`
+}
+
+type recordChange struct {
+	ApproximateCreationDateTime int64
+	Keys, NewImage, OldImage    json.RawMessage `json:",omitzero"`
+	SequenceNumber              string
+	SizeBytes                   int
+	StreamViewType              schema.StreamView
+}
+
+type identity struct {
+	PrincipalID string `json:"PrincipalId"`
+	Type        string
+}
+
+func (c *call) getRecords(ctx context.Context, in *getRecordsInput) (out getRecordsOutput, err error) {
 	var v violations
 	v.required("shardIterator", in.ShardIterator != "")
 	v.number("limit", in.Limit, 1, maxRecords)
 	if err := v.err(); err != nil {
-		return nil, err
+		return out, err
 	}
-	var records [][]byte
-	answer, region := newAnswerItems(ctx), appendQuoted(nil, c.signature.Region)
-	next, err := stream.Read(ctx, c.store, in.ShardIterator, int(*cmp.Or(in.Limit, new(int64(maxRecords)))), func(r stream.Record) error {
-		size := recordBytes + len(region)
-		for _, item := range recordItems(&r) {
-			size += item.JSONSize()
-		}
-		err := answer.held.Add(answerCopies * size)
+	out.Records = []streamRecord{}
+	items := newAnswerItems(ctx)
+	out.NextShardIterator, err = stream.Read(ctx, c.store, in.ShardIterator, int(*cmp.Or(in.Limit, new(int64(maxRecords)))), func(r stream.Record) error {
+		record, err := c.encodeRecord(items, r)
 		if err == nil {
-			records = append(records, appendRecord(make([]byte, 0, size), region, &r))
+			out.Records = append(out.Records, record)
 		}
 		return err
 	})
-	if err != nil {
-		return nil, err
+	return out, err
+}
+
+func (c *call) encodeRecord(items *answerItems, r stream.Record) (streamRecord, error) {
+	change := recordChange{ApproximateCreationDateTime: r.Time, SequenceNumber: r.Number, StreamViewType: r.View}
+	encode := func(item attr.Item) (json.RawMessage, error) {
+		if item == nil {
+			return nil, nil
+		}
+		change.SizeBytes += item.Size()
+		return items.marshal(item)
 	}
-	return joinInto("Records", records, encode(struct {
-		NextShardIterator string `json:",omitzero"`
-	}{next})), nil
-}
-
-type namedItem struct {
-	attr.Item
-	name string
-}
-
-func recordItems(r *stream.Record) []namedItem {
-	all := []namedItem{{r.Keys, "Keys"}, {r.New, "NewImage"}, {r.Old, "OldImage"}}
-	return slices.DeleteFunc(all, func(x namedItem) bool { return x.Item == nil })
-}
-
-func appendQuoted(b []byte, text string) []byte {
-	b, _ = jsontext.AppendQuote(b, text) // it replaces invalid UTF-8, which is all that it reports
-	return b
-}
-
-// appendRecord takes the region as JSON. The texts that the gateway has made itself need no escapes.
-func appendRecord(b, region []byte, r *stream.Record) []byte {
-	b = append(append(b, `{"awsRegion":`...), region...)
-	b = append(b, `,"eventID":"`+r.ID+`","eventName":"`+r.Event+`","eventSource":"aws:dynamodb","eventVersion":"1.1"`...)
-	b = strconv.AppendInt(append(b, `,"dynamodb":{"ApproximateCreationDateTime":`...), r.Time, 10)
-	size := 0
-	for _, item := range recordItems(r) {
-		b = item.AppendJSON(append(b, `,"`+item.name+`":`...))
-		size += item.Size()
-	}
-	b = append(b, `,"SequenceNumber":"`+r.Number+`","SizeBytes":`+strconv.Itoa(size)...)
-	b = append(appendQuoted(append(b, `,"StreamViewType":`...), string(r.View)), '}')
+	var errs [4]error
+	errs[0] = items.held.Add(recordBytes + answerCopies*len(c.signature.Region))
+	change.Keys, errs[1] = encode(r.Keys)
+	change.OldImage, errs[2] = encode(r.Old)
+	change.NewImage, errs[3] = encode(r.New)
+	record := streamRecord{Region: c.signature.Region, ID: r.ID, Name: r.Event, Source: "aws:dynamodb", Version: "1.1", Change: change}
 	if r.Expired {
-		b = append(b, `,"userIdentity":{"PrincipalId":"dynamodb.amazonaws.com","Type":"Service"}`...)
+		record.Identity = identity{"dynamodb.amazonaws.com", "Service"}
 	}
-	return append(b, '}')
+	return record, cmp.Or(errs[:]...)
 }

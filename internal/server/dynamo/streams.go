@@ -17,7 +17,7 @@ import (
 // streamOperations are those of the API of Streams, which shares the port.
 var streamOperations = map[string]operation{
 	"DescribeStream":   typed((*call).describeStream),
-	"GetRecords":       decoded((*call).getRecords),
+	"GetRecords":       typed((*call).getRecords),
 	"GetShardIterator": typed((*call).getShardIterator),
 	"ListStreams":      typed((*call).listStreams),
 }
