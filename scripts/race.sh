@@ -59,7 +59,7 @@ if [[ ${TIER:-quick} == quick && -z ${SLOW:-} ]]; then
   concurrent=$(git grep --untracked -lE '^[[:space:]]*go [[:alpha:]]|\.(Go|AfterFunc)\(' -- '*.go' ':!*_test.go' | sed "s,/[^/]*\$,,; s,^,$(go list -m)/,")
   packages=$(grep -xF "$concurrent" <<<"$packages")
   clusters=(./node) limit=20m
-  # These take more than half of the time of package dynamo, whose shorter tests run the same goroutines.
+  # These take about half of the time of package dynamo, which would otherwise exceed the limit. SLOW=1 runs them.
   longest=(BackfillLeavesChangedItemsToTheirWriters ConsumersFindNewShardsByTheirIDs FullTableCanBeEmptiedAndDeleted
     InterruptedDeletionIsFinished LaggingConsumerFollowsSplits LimitsOfATransactionAreNamed LongAnswersAreCutOrRefused
     LongNamesAreListedInOrder PagesHaveEachItemOnce RestoredTableHasItsSchemaForRunningGateways

@@ -124,7 +124,12 @@ func TestEveryReadReservesItsRowsAndItems(t *testing.T) {
 		"Query":        `{"TableName": "items"` + redItems + `}`,
 	} {
 		b := &budget{limit: decoded / 2}
-		if a := g.within(b, name, body); len(a.Raw) < stored || b.peak < stored+2*len(a.Raw) {
+		a := g.within(b, name, body)
+		items := a.Count
+		if name == "BatchGetItem" {
+			items = len(g.itemsOf(a)["items"])
+		}
+		if items != 1 || b.peak < stored+2*len(a.Raw) {
 			t.Errorf("%s without a filter has reserved %d bytes, and got %.200s", name, b.peak, a.Raw)
 		}
 		if a := g.within(&budget{limit: 2 * stored}, name, body); a.Code != "ThrottlingException" {

@@ -45,13 +45,20 @@ type imageReader struct {
 func (r imageReader) read(pair kv.KV) (Image, error) {
 	view := schema.View{Table: r.table.Schema}
 	if checked, ok := attr.Check(pair.Value); ok {
+		// The key is copied before it is checked, and may be nearly all of the item.
+		if err := r.held.Add(checked.Size()); err != nil {
+			return Image{}, err
+		}
 		if key := (attr.Map{}); view.ReadKey(key, checked, pair.Key) {
-			return Image{Item: checked, Key: key, stored: pair.Value}, r.held.Add(key.Size())
+			return Image{Item: checked, Key: key, stored: pair.Value}, nil
 		}
 	}
 	item, err := r.store.decodeOrSkip(r.table, r.held, pair)
 	if item == nil {
 		return Image{}, err
 	}
-	return Image{Item: item, Key: view.KeyOf(item), stored: attr.Encode(item)}, r.held.Add(len(pair.Value))
+	if err := r.held.Add(len(pair.Value)); err != nil {
+		return Image{}, err
+	}
+	return Image{Item: item, Key: view.KeyOf(item), stored: attr.Encode(item)}, nil
 }
